@@ -38,6 +38,7 @@ const (
 	Guard    Kind = 27 // fs: the kernel may have dirty pages from an ended session; 0.4 ignores it
 	LostLock Kind = 28 // ops: like Lock, for the locks of ended sessions; 0.4 ignores it
 	Unlocked Kind = 29 // ops: the versions of a file with such locks; only 0.5 writes it
+	Top      Kind = 30 // fusefs: the last known state of the mount's top; 0.5 ignores it
 )
 
 // The words of a slot's head.

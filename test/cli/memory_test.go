@@ -87,7 +87,7 @@ func TestWaitingWrites(t *testing.T) {
 	awaitWrites(t, program.Process.Pid, 1)
 	for i, f := range files[:writers] {
 		writing.Go(func() {
-			if _, err := f.Write(content(i)); err != nil {
+			if err := cluster.RunAsUser(func() error { _, err := f.Write(content(i)); return err }); err != nil {
 				t.Error(err)
 			}
 		})

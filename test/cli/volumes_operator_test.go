@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"lcfs/internal/status"
 	"lcfs/test/cluster"
 )
@@ -92,14 +94,23 @@ func exceedSnapshotLimit(t *testing.T, h *home, point string, shows func(string,
 	h.says(t, h.command("snapshot", "delete", "--all-of", "hr"), 1, "no snapshot is named hr/NAME")
 }
 
-// suspendUnderProgram suspends the volume hr, which a program then tries to change.
+// suspendUnderProgram suspends the volume hr, which an ordinary user then tries to change.
 func suspendUnderProgram(t *testing.T, h *home, point string) {
+	must(t, os.Chmod(point, 0o777))
+	top, err := os.Open(point) // the user may not pass the directories above
+	must(t, err)
+	defer top.Close()
 	h.says(t, h.command("volume", "set", "hr", "--suspend", "--resume"), 2, "not both")
 	if out := h.run(t, "volume", "set", "hr", "--suspend"); !strings.Contains(out, "(suspended)") {
 		t.Errorf("the command prints %s", out)
 	}
 	done := make(chan error, 1)
-	go func() { done <- errors.Join(os.Mkdir(point+"/later", 0o755), os.Remove(point+"/later")) }()
+	go func() {
+		done <- cluster.RunAsUser(func() error {
+			fd := int(top.Fd())
+			return errors.Join(unix.Mkdirat(fd, "later", 0o755), unix.Unlinkat(fd, "later", unix.AT_REMOVEDIR))
+		})
+	}()
 	if out := h.run(t, "status"); !strings.Contains(out, "suspended since") || len(done) > 0 {
 		t.Errorf("%d programs have gone on, and the status is %s", len(done), out)
 	}

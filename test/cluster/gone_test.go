@@ -10,8 +10,8 @@ import (
 )
 
 // TestGone ends all servers while a mount has something that was not synced. df and stat of the
-// mount point return all the same. lcfs umount says what it waits for, and that is there once the
-// servers are back.
+// mount point return all the same, also for an ordinary user. lcfs umount says what it waits for,
+// and that is there once the servers are back.
 func TestGone(t *testing.T) {
 	t.Parallel() // most of it is waiting
 	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1})
@@ -24,12 +24,20 @@ func TestGone(t *testing.T) {
 	must(t, os.WriteFile(point+"/a", []byte("not synced"), 0o600))
 	c.Signal(t, "chunkserver-1", syscall.SIGKILL)
 	c.Signal(t, "master-1", syscall.SIGKILL)
-	if info, err := os.Stat(point); err != nil || !info.IsDir() {
-		t.Errorf("the mount point is %v, %v", info, err)
+	look := func() error {
+		if info, err := os.Stat(point); err != nil || !info.IsDir() {
+			t.Errorf("the mount point is %v, %v", info, err)
+		}
+		if err := syscall.Statfs(point, &after); err != nil || after.Blocks != before.Blocks {
+			t.Errorf("df has %d blocks, %v, and had %d", after.Blocks, err, before.Blocks)
+		}
+		top, err := os.Open(point) // as df does
+		if err != nil {
+			return err
+		}
+		return top.Close()
 	}
-	if err := syscall.Statfs(point, &after); err != nil || after.Blocks != before.Blocks {
-		t.Errorf("df has %d blocks, %v, and had %d", after.Blocks, err, before.Blocks)
-	}
+	must(t, errors.Join(look(), RunAsUser(look)))
 	unmountSays(t, c, `no master answers, and none has the last changes, up to 1 KiB of data among them; start the masters`)
 	laterThere(t, c)
 }

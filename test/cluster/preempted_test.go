@@ -32,6 +32,7 @@ func TestPreempted(t *testing.T) {
 	for name, wait := range waits {
 		go func() {
 			runtime.LockOSThread() // and never unlocks it: the thread ends with this function
+			_, _ = unix.Setfsgid(User), unix.Setfsuid(User)
 			threads <- unix.Gettid()
 			results <- wait(files[name])
 			<-end

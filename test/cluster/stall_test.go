@@ -29,12 +29,14 @@ func TestStalledMaster(t *testing.T) {
 
 	c.Signal(t, "master-1", syscall.SIGSTOP)
 	time.Sleep(16 * time.Second)
+	listed := make(chan error, 1)
+	go func() { listed <- RunAsUser(func() error { _, err := os.ReadDir(c.Mounts[1]); return err }) }()
 	c.Signal(t, "chunkserver-1", syscall.SIGSTOP) // so it finds the master a moment later
 	c.Signal(t, "master-1", syscall.SIGCONT)
 	time.Sleep(time.Second)
 	c.Signal(t, "chunkserver-1", syscall.SIGCONT)
 
-	must(t, holder.Sync())
+	must(t, errors.Join(holder.Sync(), <-listed))
 	if len(locked) > 0 {
 		t.Error("the lock went to the other mount")
 	}

@@ -59,6 +59,7 @@ type conn struct {
 
 	ending        atomic.Bool // set by Server.PreferWriteBack
 	onlyWriteBack atomic.Bool // all other requests fail
+	uncached      atomic.Bool // the kernel may cache no further names and attributes; see rightsRecheck
 
 	mu      sync.Mutex
 	waiting map[uint64]*call // requests that wait, by the kernel's number; guarded by mu

@@ -84,9 +84,13 @@
 // # Unreachable masters
 //
 // Requests wait for the masters without a time limit. Requests about the mount point itself stop
-// waiting once no master has answered for long (cutoff.go), because they come from programs that
-// only list what is mounted. SYNCFS gives up, too, because every sync(2) on the machine waits for
-// it (ops.SyncFS).
+// waiting once no master has answered for long, because they may come from programs that only list
+// what is mounted. They get the top's last known state (cutoff.go), which the mount reads at its
+// start and records for the next process. The mount does not poll that state: a read would recall
+// the leases of other mounts. The kernel also checks permissions with these answers, so each
+// request that such a check admits waits until the mount has confirmed the rights
+// (cutoff_rights.go). SYNCFS gives up, too, because every sync(2) on the machine waits for it
+// (ops.SyncFS).
 //
 // # Other users
 //

@@ -24,7 +24,7 @@ type filesystem struct {
 	debug  bool
 	fault  *fault.Set
 	latest latestPins
-	cutOff cutOff
+	cutOff *cutOff
 
 	// as in Config
 	trust       func() time.Duration
@@ -41,11 +41,12 @@ type filesystem struct {
 func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
 	h := newHandles(dev, cfg.Shared)
 	l := newFileLocks(t.live, h)
-	return &filesystem{vol: t.live, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault,
+	c := &cutOff{vol: t.live, shared: cfg.Shared}
+	return &filesystem{vol: t.live, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault, cutOff: c,
 		latest: latestPins{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options), trust: cfg.Trust,
 		checkHealth: cfg.CheckHealth, flushAll: cfg.Flush,
 		files: files{vol: t.live, handles: h, locks: l, syncer: newMappingSyncer(dir, h)},
-		dirs:  dirs{vol: t.live, trees: t, handles: h, places: newDirPlaces()}, fileLocks: l}
+		dirs:  dirs{vol: t.live, trees: t, handles: h, places: newDirPlaces(), cutOff: c}, fileLocks: l}
 }
 
 // noReply is the status of requests that the kernel does not wait for.
@@ -116,6 +117,7 @@ const (
 	opFsyncDir      = 30
 	opSetlk         = 32
 	opSetlkw        = 33
+	opCreate        = 35
 	opRename2       = 45
 	opCopyFileRange = 47
 )
@@ -167,8 +169,12 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	return status
 }
 
-// runOperation runs the handler of the operation op, unless its program has lost a lock.
+// runOperation runs the handler of the operation op, unless the kernel has checked outdated rights
+// or the program has lost a lock.
 func (fs *filesystem) runOperation(r *request, op string) error {
+	if err := fs.cutOff.confirmRights(r); err != nil {
+		return fs.adjustRefusal(r, err)
+	}
 	if err := fs.admitRequest(r); err != nil {
 		return err
 	}

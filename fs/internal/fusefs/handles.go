@@ -180,6 +180,7 @@ func (h *handles) get(fh uint64) openFile {
 type cachedListing struct {
 	content uint64 // ops.Volume.Listing when the kernel last got the names
 	rights  rights // in the last answer; zero if unknown
+	assumed uint64 // only for addDir: dirHandle.assumed
 }
 
 // rights are the attributes with which the kernel checks permissions.
@@ -203,7 +204,7 @@ func (h *handles) addDir(c *call, dir ops.File, now cachedListing) (fh uint64, f
 		flags |= fuse.FOPEN_KEEP_CACHE
 	}
 	h.last++
-	d := &dirHandle{File: dir, keeps: keeps, party: c.party}
+	d := &dirHandle{File: dir, keeps: keeps, party: c.party, assumed: now.assumed}
 	h.pool.Add(d.party, 1)
 	h.dirs[h.last], d.record = d, h.recordDir(h.last, c.unique, d)
 	return h.last, flags
@@ -222,7 +223,7 @@ func (h *handles) noteDirAttr(a *ops.Attr, now func(lcfs.Ino) uint64) bool {
 	if !ok {
 		return false
 	}
-	after := cachedListing{now(a.Ino), rightsOf(a)}
+	after := cachedListing{content: now(a.Ino), rights: rightsOf(a)}
 	if after == before {
 		return false
 	}

@@ -67,6 +67,15 @@ func (r *request) noteChangeCounts() {
 	}
 }
 
+// entryTimeout returns how long the kernel may cache the name, or its absence, in this request's
+// answer.
+func (r *request) entryTimeout(a *ops.Attr) time.Duration {
+	if r.conn.uncached.Load() {
+		return 0
+	}
+	return a.Trust
+}
+
 // attrTimeout returns how long the kernel may cache the attributes in this request's answer.
 func (r *request) attrTimeout(a *ops.Attr) time.Duration {
 	if a.Trust == 0 || snapshotfs.IsNode(a.Ino) { // snapshots never change
@@ -74,7 +83,7 @@ func (r *request) attrTimeout(a *ops.Attr) time.Duration {
 	}
 	t, i := &r.conn.receivers, changeCounterIndex(a.IsDir())
 	t.noteReceiver(a.Ino, argsOf[fuse.InHeader](r).Pid)
-	if t.changes[i].Load() != r.changes[i] {
+	if t.changes[i].Load() != r.changes[i] || r.conn.uncached.Load() {
 		return 0
 	}
 	return a.Trust

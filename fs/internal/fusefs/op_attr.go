@@ -110,6 +110,10 @@ func (fs *filesystem) setattr(r *request) error {
 	if err != nil {
 		return err
 	}
+	if r.ino() == r.conn.top {
+		fs.cutOff.noteChange(r)
+		a.Trust = 0 // the lease may have ended meanwhile
+	}
 	if c.Size != nil {
 		fs.files.handles.noteTruncation(r, a.Ino, a.Size)
 	}
@@ -139,9 +143,8 @@ func (fs *filesystem) getxattr(r *request) error {
 	if name == QueryHealth || name == QueryFlush {
 		return fs.answerQuery(r, name)
 	}
-	r.brief = r.ino() == r.conn.top
-	value, err := fs.treeOf(r.ino()).GetXattr(r.call, r.ino(), name)
-	return r.answerXattr(r.conn.owners.LocalXattr(name, value), fs.cutOff.adjustError(err))
+	value, err := fs.cutOff.getXattr(r, fs.treeOf(r.ino()), name)
+	return r.answerXattr(r.conn.owners.LocalXattr(name, value), err)
 }
 
 // answerXattr answers with a value, or only with its length if the request's size is 0.
@@ -161,13 +164,12 @@ func (r *request) answerXattr(value []byte, err error) error {
 }
 
 func (fs *filesystem) listxattr(r *request) error {
-	r.brief = r.ino() == r.conn.top
-	list, err := fs.treeOf(r.ino()).ListXattr(r.call, r.ino())
+	list, err := fs.cutOff.listXattr(r, fs.treeOf(r.ino()))
 	var all []byte
 	if len(list) > 0 {
 		all = []byte(strings.Join(list, "\x00") + "\x00")
 	}
-	return r.answerXattr(all, fs.cutOff.adjustError(err))
+	return r.answerXattr(all, err)
 }
 
 func (fs *filesystem) setxattr(r *request) error {
@@ -180,7 +182,7 @@ func (fs *filesystem) setxattr(r *request) error {
 	if uint64(at)+uint64(in.Size) > uint64(r.length()) {
 		return unix.EINVAL
 	}
-	if name == "system.posix_acl_access" {
+	if name == accessACL {
 		fs.files.handles.noteSetACL(r.ino())
 	}
 	// not nil: a nil value removes the attribute
@@ -205,25 +207,28 @@ func (fs *filesystem) changeXattr(r *request, change func() error) error {
 	if err == nil {
 		r.noteChange(false)
 		r.noteChange(true, r.ino())
+		if r.ino() == r.conn.top {
+			fs.cutOff.noteChange(r)
+		}
 	}
 	return err
 }
 
 func (fs *filesystem) statfs(r *request) error {
-	r.brief = true
 	ino := r.ino()
 	if snapshotfs.IsNode(ino) {
 		ino = r.conn.top
 	}
-	f, err := fs.vol.StatFSOf(r.call, ino)
+	f, err := fs.cutOff.statFS(r, ino)
 	if err != nil {
-		return fs.cutOff.adjustError(err)
+		return err
 	}
 	const unit = 4096
 	out := resultOf[fuse.StatfsOut](r)
 	out.Bsize, out.Frsize, out.NameLen = unit, unit, lcfs.MaxName
 	out.Blocks, out.Bfree, out.Bavail = f.Capacity/unit, f.Free/unit, f.Available/unit
-	if out.Ffree = 1 << 40; f.FreeInodes != nil {
+	out.Ffree = 1 << 40
+	if f.FreeInodes != nil {
 		out.Ffree = *f.FreeInodes
 	}
 	out.Files = f.Inodes + out.Ffree
@@ -254,7 +259,7 @@ func (r *request) fillEntry(a *ops.Attr, out *fuse.EntryOut) {
 	if a.Ino == r.conn.top {
 		out.Generation = 0 // the generation that the kernel gave the root when it mounted
 	}
-	out.SetEntryTimeout(a.Trust)
+	out.SetEntryTimeout(r.entryTimeout(a))
 	out.SetAttrTimeout(r.entryAttrTimeout(a))
 	r.fillAttr(a, &out.Attr)
 }

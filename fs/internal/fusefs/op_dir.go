@@ -2,7 +2,6 @@ package fusefs
 
 import (
 	"cmp"
-	"context"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -25,6 +24,7 @@ type dirs struct {
 	trees
 	handles *handles
 	places  *dirPlaces
+	cutOff  *cutOff
 }
 
 // dirHandle is an open directory.
@@ -33,6 +33,8 @@ type dirHandle struct {
 	mu   sync.Mutex
 	read metadata.DirCursor // the page read last; for a small directory, all names as of the first read
 	kept atomic.Int64       // the names of read that handles.names has
+	// the last known rights with which the kernel has opened the top, or 0; guarded by mu
+	assumed uint64
 
 	party  shares.Party
 	keeps  bool // the kernel caches the names; guarded by handles.mu
@@ -43,11 +45,15 @@ type dirHandle struct {
 // cached names as long as the directory's mtime stays the same, and asks for the mtime when the
 // attributes have expired. The mtime can be set back, though: see dropStaleCache.
 func (d *dirs) opendir(r *request) error {
-	if err := d.handles.admitOpen(r, ops.FindProject(r.call, d.vol, r.ino())); err != nil {
+	project, assumed := d.cutOff.prepareOpen(r)
+	if err := d.handles.admitOpen(r, project); err != nil {
 		return err
 	}
 	out := resultOf[fuse.OpenOut](r)
 	dir, now := d.vol.OpenDir(r.ino()), cachedListing{content: d.vol.Listing(r.ino())}
+	if assumed != 0 {
+		now = cachedListing{assumed: assumed}
+	}
 	if now.content != 0 { // a lease covers the directory, and the kernel has just checked its rights
 		if a, err := d.vol.GetAttr(r.call, r.ino()); err == nil {
 			now.rights = rightsOf(&a)
@@ -119,10 +125,13 @@ func cookieAt(off uint64) uint64 {
 
 // nextEntries returns the next entries after the request's offset, or none at the end. At offset 0
 // it reads the directory again, as rewinddir(3) requires.
-func (d *dirs) nextEntries(ctx context.Context, in *fuse.ReadIn) (list []metadata.Entry, err error) {
+func (d *dirs) nextEntries(r *request, in *fuse.ReadIn) (list []metadata.Entry, err error) {
 	h, cookie := d.handles.dir(in.Fh), cookieAt(in.Offset)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if err := d.cutOff.confirmListing(r, h); err != nil {
+		return nil, err
+	}
 	defer func() {
 		if !d.chargePage(h) {
 			list, err = nil, unix.ENOMEM
@@ -139,7 +148,7 @@ func (d *dirs) nextEntries(ctx context.Context, in *fuse.ReadIn) (list []metadat
 		if list := w.Behind(cookie); len(list) > 0 || w.End {
 			return list, nil
 		}
-		if err := d.treeOf(h.Ino).Next(ctx, h.Ino, w); err != nil {
+		if err := d.treeOf(h.Ino).Next(r.call, h.Ino, w); err != nil {
 			return nil, err
 		}
 		setOffsets(w)
@@ -166,7 +175,7 @@ func (d *dirs) chargePage(h *dirHandle) (ok bool) {
 
 func (d *dirs) readdir(r *request) error {
 	in := argsOf[fuse.ReadIn](r)
-	list, err := d.nextEntries(r.call, in)
+	list, err := d.nextEntries(r, in)
 	out := fuse.NewDirEntryList(r.payload(in.Size), in.Offset)
 	for _, e := range list {
 		if !out.AddDirEntry(entryOf(e)) {
@@ -199,7 +208,7 @@ func (d *dirs) readdirplus(r *request) (err error) {
 // instead of an answer.
 func (d *dirs) tryReaddirplus(r *request, may bool) (again bool, err error) {
 	in := argsOf[fuse.ReadIn](r)
-	list, err := d.nextEntries(r.call, in)
+	list, err := d.nextEntries(r, in)
 	if err != nil {
 		return false, err
 	}

@@ -57,7 +57,7 @@ func (fs *filesystem) lookupByNumber(r *request, above bool) error {
 func (fs *filesystem) answerLookup(r *request, a *ops.Attr, err error) error {
 	if lcfs.KindOf(err) == lcfs.NotFound && a.Trust > 0 {
 		// node 0: the name does not exist, and the kernel may cache that
-		resultOf[fuse.EntryOut](r).SetEntryTimeout(a.Trust)
+		resultOf[fuse.EntryOut](r).SetEntryTimeout(r.entryTimeout(a))
 		return nil
 	}
 	return fs.answerEntry(r, a, err)

@@ -85,6 +85,7 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 	handles.inherit(vol, isOpen)
 	ops.KeepLostLocks(vol, s.fs.owners.inherit())
 	s.fs.latest.inherit()
+	s.fs.cutOff.inherit()
 	return s, nil
 }
 
@@ -162,6 +163,7 @@ func (s *Server) Resume(fault bool) {
 	for _, r := range suspects {
 		guilty[r.Word(0)] = fault
 	}
+	s.readMissingState()
 	s.run(func() {
 		for _, in := range s.inherited {
 			if h := in.header(); guilty[h.Unique] {

@@ -13,7 +13,7 @@ import (
 )
 
 // The words of a handover.Handle. The body of a file's handle is the FID, and since 0.5 its
-// ops.OpenTime.
+// ops.OpenTime. The body of a directory's handle is dirHandle.assumed, since 0.6.
 const (
 	handleNumber = iota
 	handleIno
@@ -46,7 +46,9 @@ func (h *handles) recordFile(fh, request uint64, f *openFile) handover.Record {
 }
 
 func (h *handles) recordDir(fh, request uint64, d *dirHandle) handover.Record {
-	return h.shared.Put(handover.Handle, nil, fh, uint64(d.Ino), request, isDir|flagIf(isKeeping, d.keeps),
+	var body [8]byte
+	binary.BigEndian.PutUint64(body[:], d.assumed)
+	return h.shared.Put(handover.Handle, body[:], fh, uint64(d.Ino), request, isDir|flagIf(isKeeping, d.keeps),
 		uint64(d.party.Project), uint64(d.party.User))
 }
 
@@ -85,6 +87,9 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 			h.dirs[fh] = &dirHandle{File: ops.ReopenDir(vol, ino), keeps: flags&isKeeping != 0, party: party,
 				record: r}
 			h.pool.Add(party, 1)
+			if body := r.Body(); len(body) >= 8 {
+				h.dirs[fh].assumed = binary.BigEndian.Uint64(body)
+			}
 			if h.dirs[fh].keeps {
 				h.listed[ino] = cachedListing{content: unknown}
 			}

@@ -72,6 +72,32 @@ func (x *xattrReader) ListXattr(ctx context.Context, ino lcfs.Ino) (list []strin
 	return list, err
 }
 
+// GetAttrAndXattrs returns the attributes of a directory together with the names of all its
+// extended attributes. The names for which withValue is true also have their values, which the
+// caller must not change.
+func GetAttrAndXattrs(ctx context.Context, v *Volume, dir lcfs.Ino, withValue func(name string) bool) (
+	a Attr, xattrs map[string][]byte, err error) {
+	err = v.db.View(ctx, func(tx *metadata.Tx) error {
+		n, err := tx.Inode(dir)
+		if err != nil {
+			return err
+		}
+		names, err := tx.Xattrs(n)
+		if err != nil {
+			return err
+		}
+		a, xattrs = v.attrOf(tx, n), make(map[string][]byte, len(names))
+		for _, name := range names {
+			xattrs[name] = nil
+			if withValue(name) {
+				xattrs[name], _ = tx.Xattr(n, name) // the name is in the list
+			}
+		}
+		return nil
+	})
+	return a, xattrs, err
+}
+
 type afterAttrsKey struct{}
 
 // AfterAttrs returns a context in which ListXattr trusts the record that Attrs has just fetched.
