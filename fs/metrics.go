@@ -17,7 +17,7 @@ import (
 type Metrics struct {
 	tally                         *tally.Metrics
 	connected, unwritten, cache   *prometheus.Desc
-	waiting                       *prometheus.Desc
+	waiting, unwrittenLimit       *prometheus.Desc
 	roundTrip, rate               *prometheus.Desc
 	takeovers, takenOver, crashed *prometheus.Desc
 
@@ -35,23 +35,24 @@ func NewMetrics() *Metrics {
 		return prometheus.NewDesc("lcfs_mount_"+name, help, nil, nil)
 	}
 	return &Metrics{mounts: map[*Volume]bool{},
-		tally:     tally.NewMetrics("lcfs_mount_", "since this process began."),
-		connected: metric("connected", "0 if the masters have not answered for 8 s: programs wait then."),
-		unwritten: metric("unwritten_bytes", "Bytes that programs have written and the servers do not have yet."),
-		cache:     metric("cache_bytes", "Memory for what was read, beside the kernel's page cache."),
-		waiting:   metric("waiting_bytes", "Memory of the kernel's requests that wait. At its limit, all calls wait."),
-		roundTrip: metric("line_round_trip_seconds", "Least recent round trip to the chunkservers in use; 0 if unknown."),
-		rate:      metric("line_bytes_per_second", "Highest recent rate of reads from chunkservers; 0 if unknown."),
-		takeovers: metric("takeovers_total", "Times that a new process took the mount over."),
-		takenOver: metric("last_takeover_timestamp_seconds", "When the previous process ended; absent if there was none."),
-		crashed:   metric("last_takeover_crashed", "1 if the previous process crashed, 0 if it was replaced on request.")}
+		tally:          tally.NewMetrics("lcfs_mount_", "since this process began."),
+		connected:      metric("connected", "0 if the masters have not answered for 8 s: programs wait then."),
+		unwritten:      metric("unwritten_bytes", "Bytes that programs have written and the servers do not have yet."),
+		unwrittenLimit: metric("unwritten_limit_bytes", "Writes wait beyond so many unwritten bytes; less on a slow line."),
+		cache:          metric("cache_bytes", "Memory for what was read, beside the kernel's page cache."),
+		waiting:        metric("waiting_bytes", "Memory of the kernel's requests that wait. At its limit, all calls wait."),
+		roundTrip:      metric("line_round_trip_seconds", "Least recent round trip to the chunkservers in use; 0 if unknown."),
+		rate:           metric("line_bytes_per_second", "Highest recent rate of reads from chunkservers; 0 if unknown."),
+		takeovers:      metric("takeovers_total", "Times that a new process took the mount over."),
+		takenOver:      metric("last_takeover_timestamp_seconds", "When the previous process ended; absent if there was none."),
+		crashed:        metric("last_takeover_crashed", "1 if the previous process crashed, 0 if it was replaced on request.")}
 }
 
 // Describe lists all metrics.
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	m.tally.Describe(ch)
 	for _, d := range []*prometheus.Desc{m.connected, m.unwritten, m.cache, m.waiting, m.takeovers, m.takenOver,
-		m.crashed, m.roundTrip, m.rate} {
+		m.crashed, m.roundTrip, m.rate, m.unwrittenLimit} {
 		ch <- d
 	}
 	for _, c := range cacheMetrics {
@@ -63,7 +64,7 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.mu.Lock()
 	sum, connected, unwritten, cache := m.gone, 1.0, int64(0), int64(0)
-	var waiting int64
+	var waiting, unwrittenLimit int64
 	var line client.Line // of the farthest mount
 	for v := range m.mounts {
 		sum.Add(v.tally.Sum())
@@ -75,6 +76,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		}
 		w, c, _ := v.data.Memory()
 		unwritten, cache = unwritten+w, cache+c
+		unwrittenLimit += v.data.UnsentLimit()
 		if srv := v.kernel.Load(); srv != nil {
 			waiting += srv.WaitingBytes()
 		}
@@ -85,7 +87,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.tally.Collect(&sum, ch)
 	m.collectTakeover(&takeover, ch)
 	for d, n := range map[*prometheus.Desc]float64{m.connected: connected, m.unwritten: float64(unwritten),
-		m.cache: float64(cache), m.waiting: float64(waiting),
+		m.cache: float64(cache), m.waiting: float64(waiting), m.unwrittenLimit: float64(unwrittenLimit),
 		m.roundTrip: line.RoundTrip.Seconds(), m.rate: float64(line.Rate)} {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, n)
 	}

@@ -42,8 +42,14 @@ func (v *Volume) flushAndSalvage(ctx context.Context) error {
 
 // unsentKiB returns how many KiB of data the servers do not have yet, at most.
 func (v *Volume) unsentKiB() int64 {
+	return (v.UnsentBytes() + 1023) >> 10
+}
+
+// UnsentBytes returns how many written bytes the servers do not have yet, at most. It is for the
+// commands of lcfs, and may change.
+func (v *Volume) UnsentBytes() int64 {
 	left, _, _ := v.data.Memory()
-	return (left + 1023) >> 10
+	return left
 }
 
 // describeUnsentData names the unsent data among some changes. Changes of names and attributes have

@@ -53,6 +53,7 @@ func (v sessionEvents) Recalled(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino
 		if len(r.Write) == 0 {
 			return
 		}
+		defer v.data.BeginRecall()()
 		ctx := context.Background() // the master ends the session if this takes too long
 		if err := v.db.Flush(ctx); err != nil {
 			v.cfg.Log.Error("changes are not flushed while another mount waits", "err", err)

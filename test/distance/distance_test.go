@@ -63,7 +63,7 @@ func TestCounts(t *testing.T) {
 
 // raisePriority lets this process and its later children run before other tests. A mount's turn
 // lasts a fixed time, so mounts that get no processor need more turns for the same work.
-func raisePriority(t *testing.T) {
+func raisePriority(t testing.TB) {
 	threads, err := os.ReadDir("/proc/self/task")
 	for _, thread := range threads {
 		id, _ := strconv.Atoi(thread.Name())
@@ -79,7 +79,7 @@ func checkBounds(t *testing.T, bounds []bound) {
 	for _, b := range bounds {
 		rows = append(rows, Rows[slices.IndexFunc(Rows, func(r Row) bool { return r.Name == b.row })])
 	}
-	site := startSite(t, rows)
+	site := startSite(t, shape, rows)
 	for i, b := range bounds {
 		got, err := site.Measure(rows[i])
 		if err != nil {
@@ -95,7 +95,7 @@ func checkBounds(t *testing.T, bounds []bound) {
 	}
 }
 
-func startSite(t *testing.T, rows []Row) *Site {
+func startSite(t testing.TB, shape line.Shape, rows []Row) *Site {
 	program, err := filepath.Abs(cmp.Or(os.Getenv("LCFS_TEST_PROGRAM"), "../../bin/lcfs"))
 	if err != nil {
 		t.Fatal(err)

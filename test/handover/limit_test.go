@@ -19,10 +19,13 @@ func TestNoSharedMemory(t *testing.T) {
 	r := newCluster(t, 1)
 	m := r.mount(0)
 	must(t, unix.Prlimit(m.worker(), unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 50 << 20, Max: 50 << 20}, nil))
-	r.Signal(t, "chunkserver-1", syscall.SIGSTOP) // so that all bytes are in memory at once
-	err := os.WriteFile(m.point+"/large", make([]byte, 90<<20), 0o644)
-	r.Signal(t, "chunkserver-1", syscall.SIGCONT)
+	// With O_WRONLY, each write would wait for its commit once the chunkserver counts as dead.
+	f, err := os.OpenFile(m.point+"/large", os.O_RDWR|os.O_CREATE, 0o644)
 	must(t, err)
+	r.Signal(t, "chunkserver-1", syscall.SIGSTOP) // so that all bytes are in memory at once
+	_, err = f.Write(make([]byte, 90<<20))
+	r.Signal(t, "chunkserver-1", syscall.SIGCONT)
+	must(t, errors.Join(err, f.Close()))
 	out, err := r.command(r.binary, "mount", "--replace", m.point).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "ulimit -f") {
 		t.Errorf("the replacement: %v\n%s", err, out)

@@ -94,6 +94,9 @@ type sealedJob struct {
 
 func (j *Job) commitCost() int { return 400 + 80*max(len(j.Runs), len(j.pieces)) }
 
+// LineBytes estimates how many bytes the job and its commit have put on the line. Call it in Done.
+func (j *Job) LineBytes() int64 { return j.size + int64(j.commitCost()) }
+
 func (b *batch) hasRoomFor(j *Job) bool {
 	return len(b.jobs) == 0 || b.cost+j.commitCost() <= maxCost && !j.alone && !b.jobs[0].alone
 }
@@ -174,7 +177,7 @@ func (c *chunk) workOrWait() *failure {
 	if did, f := c.doNextAction(false); did {
 		return f
 	}
-	if len(c.out) > 0 && !c.busy && c.isIdle() {
+	if c.hasBytesToSend() && c.isIdle() {
 		c.idleCheckIn = 0
 		return c.sendSealed()
 	}
@@ -229,10 +232,19 @@ func (c *chunk) releaseTurn() {
 // news of a sync wait for the next commit, which a commit of their own would delay.
 func (c *chunk) isIdle() bool { return time.Since(c.used) >= sendAfter }
 
+// hasBytesToSend reports whether an idle chunk should send its sealed bytes. During a commit, that
+// holds for a batch that is too large for redo: a slow line would be idle otherwise. The first
+// commit is an exception, because a send delays its result, which the caller's limit may wait for.
+func (c *chunk) hasBytesToSend() bool {
+	overlaps := c.length > 0 && c.batch.size > lcfs.MaxRedoCommand
+	return len(c.out) > 0 && (!c.busy || overlaps)
+}
+
 // scheduleIdleCheck schedules a wake-up at which the chunk's goroutine checks whether the chunk has
 // been idle.
 func (c *chunk) scheduleIdleCheck() {
-	if now := time.Now(); (len(c.out) > 0 || c.synced != nil) && !c.busy && !now.Before(c.idleCheckAt) {
+	hasNews := c.synced != nil && !c.busy
+	if now := time.Now(); (c.hasBytesToSend() || hasNews) && !now.Before(c.idleCheckAt) {
 		c.idleCheckIn = min(max(2*c.idleCheckIn, sendAfter), maxIdleCheck)
 		c.idleCheckAt = now.Add(c.idleCheckIn)
 		time.AfterFunc(c.idleCheckIn, c.wakeUp)
@@ -255,11 +267,15 @@ func (c *chunk) nextAction() action {
 	if empty && !some {
 		c.hurry = false
 	}
+	isWanted := empty && (c.hurry || c.retired)
+	hasOnlyNews := !some && empty && c.synced != nil
 	switch {
 	case c.busy && (empty || full):
 		return toRest
-	case !c.busy && some && (full || c.batch.plain >= c.w.cfg.CommitBytes || empty && (c.hurry || c.retired)),
-		!c.busy && !some && empty && c.synced != nil && (c.retired || c.isIdle()):
+	case c.busy:
+		return toSeal
+	case some && (full || isWanted), some && c.batch.plain >= c.w.cfg.CommitBytes(),
+		hasOnlyNews && (c.retired || c.isIdle()):
 		return toCommit
 	case empty:
 		return toRest

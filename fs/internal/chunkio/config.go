@@ -125,9 +125,9 @@ type Config struct {
 	// BlockSize and Tree are parameters of the volume; 0 = lcfs.BlockSize and BLAKE3.
 	BlockSize int
 	Tree      merkle.Algo
-	// CommitBytes is how many bytes of plaintext make a chunk sync and commit even if no caller
-	// waits; 0 = 32 MiB.
-	CommitBytes int64
+	// CommitBytes returns how many bytes of plaintext make a chunk sync and commit even if no
+	// caller waits. It must take no lock; nil = 32 MiB.
+	CommitBytes func() int64
 	// CountMemory gets the bytes that a job's compressed blocks take beside its plaintext, and the
 	// negative number before Done; nil = none.
 	CountMemory func(bytes int64)
@@ -144,8 +144,8 @@ func (c Config) withDefaults() Config {
 	if c.Tree == 0 {
 		c.Tree = merkle.BLAKE3
 	}
-	if c.CommitBytes == 0 {
-		c.CommitBytes = 32 << 20
+	if c.CommitBytes == nil {
+		c.CommitBytes = func() int64 { return 32 << 20 }
 	}
 	if c.Full == 0 {
 		c.Full = 3 * time.Second

@@ -65,10 +65,43 @@
 // With Config.Shared, dirty data lies outside Go's heap, where the next process finds it
 // (inherit.go). The next process also finds a copy of the lost bytes that are not saved yet.
 //
+// # Slow lines
+//
+// A mount returns a write lease only after a flush, and another mount waits meanwhile. So Write
+// also waits while the unsent bytes exceed what the line sends in 3 s and four round trips
+// (write_meter.go). The rate is that of the commits, during the time in which many bytes are in
+// flight. It thus includes replicas, the servers' disks, and other users of the line. Small flushes
+// show only the latency, and do not count. On a fast line, the limit is the memory for dirty data.
+//
+// Flushes shrink with the limit: a piece has at most half of it, and a commit begins at a quarter.
+// So one part travels while another one is committed. A write is never split, and may exceed the
+// limit; 1 MiB takes 4 s at 2 Mbit/s.
+//
+//   - A recall. Later writes would share the line with the flush, and could make it several times
+//     as long. So the 3 s shrink to a quarter, until a moment after the flush: the other mount's
+//     program may need a further lease.
+//   - The start. A short round trip proves no fast line, so the limit begins at 1 MiB. The first
+//     commit gives a rate. A fast line reaches the full limit with that commit or the next one.
+//   - A far, fast line. The limit grows with each commit while a flush takes less than its time.
+//   - The line becomes faster: likewise. It becomes slower: the next commit lowers the limit. The
+//     bytes that the mount has taken until then still need their time, and may cost its session.
+//   - An idle time. After a minute without a load the rate is unknown again, as the machine may
+//     have moved. Sleep counts.
+//   - An outage. A measured limit stays, or each gap in a slow line would fill the memory. An
+//     unknown one doubles each second after 10 s without a commit, so the memory absorbs writes. A
+//     line below 0.5 Mbit/s looks the same until its first commit.
+//   - A full cluster counts as an outage. Pages that wait for room do not count as unsent.
+//   - Servers that need over 3 s for each commit look like a slow line, and get small commits.
+//   - Small files and compression. The limit counts memory, of which the line carries only a part.
+//     The next bytes may save nothing, so a job counts with at most three times that part.
+//   - Several parties. A party with less than an eighth of the limit does not wait for the others.
+//   - Compaction and salvage neither count nor wait. They lower the rate that programs get.
+//   - A takeover. The rate is unknown, and the inherited bytes count and measure it.
+//
 // # Goroutines and locks
 //
 // Run flushes in the background. Each span that is being fetched has a goroutine. Close waits
 // for these goroutines and for those of chunkio. Lock order: file.mu first, then Data.mu,
-// budget.mu, cache.mu, the lock of the Writer or the lock of Config.Losses. prefetchQueue.mu comes
-// before cache.mu. No lock is held over a request.
+// budget.mu, sendMeter.mu, cache.mu, the lock of the Writer or the lock of Config.Losses.
+// prefetchQueue.mu comes before cache.mu. No lock is held over a request.
 package filedata

@@ -35,12 +35,13 @@ type Data struct {
 	ahead    readAhead
 	queue    prefetchQueue
 	mem      budget       // memory of dirty data and data in flight
+	meter    sendMeter    // limits that memory on a slow line
 	dirty    atomic.Int64 // bytes that no flush has taken
 	overhead atomic.Int64 // the part of mem that is fileOverhead
 	waiting  atomic.Int64 // the sum of file.waiting
 	unsent   atomic.Int64 // bytes written since sendEarlierFiles last sent any
 	kept     atomic.Int64 // bytes held in Lost values
-	piece    int64        // sequential writes are flushed in pieces that end at multiples of piece
+	piece    int64        // the greatest pieceSize
 	block    int64        // plaintext in a full block
 	kick     chan struct{}
 	soonDue  chan struct{} // signals that the files in soon have waited for soonAfter
@@ -91,7 +92,6 @@ func New(cfg Config) *Data {
 		cfg.Chunks.BlockSize = lcfs.BlockSize
 	}
 	cfg.Chunks.Commits = cfg.Meta
-	cfg.Chunks.CommitBytes = cfg.MemoryLimit / 8
 	d := &Data{
 		cfg:    cfg,
 		pool:   buf.New(cfg.MemoryLimit / 8),
@@ -104,7 +104,11 @@ func New(cfg Config) *Data {
 
 		soonDue: make(chan struct{}, 1),
 	}
-	cfg.Chunks.CountMemory = func(n int64) { d.mem.add(shares.Party{}, n) }
+	d.mem.allowed = d.allowedBytes
+	d.meter.most, d.meter.roundTrip = d.mem.Limit(), func() time.Duration { return d.cfg.Line().RoundTrip }
+	d.meter.limit.Store(firstLimit)
+	cfg.Chunks.CommitBytes = func() int64 { return d.UnsentLimit() / 4 }
+	cfg.Chunks.CountMemory = d.mem.addOwn
 	d.writer = chunkio.NewWriter(cfg.Chunks)
 	for d.piece > cfg.MemoryLimit/32 {
 		d.piece /= 2
@@ -135,6 +139,7 @@ func (d *Data) Run(ctx context.Context) error {
 		case <-d.soonDue:
 			d.flushDue()
 		case <-second.C:
+			d.reviewLimit()
 			d.writer.SyncRedo()
 			d.flushOld(maxAge)
 			if now := d.cfg.Now(); now.Sub(hurried) >= maxAge {

@@ -37,6 +37,9 @@ func (d *Data) line() line {
 	return l
 }
 
+// IsFar reports whether the chunkservers are far. It takes no lock.
+func (d *Data) IsFar() bool { return d.cfg.Line().RoundTrip >= farAway }
+
 func (l line) isFar() bool { return l.RoundTrip >= farAway }
 
 func (l line) bytesIn(d time.Duration) int64 { return int64(float64(l.Rate) * d.Seconds()) }

@@ -132,6 +132,7 @@ func TestFarMountSendsFilesEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := chunktest.New(t.Errorf)
 		d := newFarData(t, c)
+		d.meter.limit.Store(d.meter.most)
 		for i := range 100 {
 			newModel(t, d, c, lcfs.Ino(2+i), 1).write(0, 20_000)
 		}

@@ -55,7 +55,8 @@ func (d *Data) SettleCompression(ino lcfs.Ino, load func() bool) {
 }
 
 // Write copies p into the file's dirty data at offset off. mtime is the time of the write, in
-// nanoseconds since 1970. Write blocks while the party of ctx has its share of the memory.
+// nanoseconds since 1970. Write blocks while the party of ctx has its share of the memory,
+// or of the line.
 func (d *Data) Write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, off int64, p []byte,
 	mtime int64) error {
 	return d.write(ctx, ino, fid, rules, off, p, mtime, nil)
@@ -94,7 +95,7 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rule
 	waiting := d.mem.add(who, f.writeOnce(note, off, p)-counted)
 	f.guardPendingBytes()
 	f.flushIfSequential(off, int64(len(p)))
-	if waiting || d.dirty.Load() > d.mem.Limit()/2 {
+	if waiting || d.hasMuchDirty() {
 		d.requestFlushAll()
 	}
 	return nil
@@ -122,7 +123,8 @@ func (f *file) flushIfSequential(off, n int64) {
 		f.run = lcfs.Range{Off: off}
 	}
 	f.run.Len += n
-	if end := f.run.End() / f.d.piece * f.d.piece; end-f.run.Off >= f.d.piece/2 {
+	step := f.d.pieceSize()
+	if end := f.run.End() &^ (step - 1); end-f.run.Off >= step/2 {
 		f.large = true
 		f.startJobs(lcfs.Range{Off: f.run.Off, Len: end - f.run.Off}, chunkio.Job{Later: true})
 		f.run = lcfs.Range{Off: end, Len: f.run.End() - end}
@@ -158,13 +160,13 @@ func (f *file) startJobs(r lcfs.Range, proto chunkio.Job) (left bool) {
 	}
 	var jobs []*job
 	var total int64
-	taken := f.dirty.CutAll(free)
+	taken, step := f.dirty.CutAll(free), f.d.pieceSize()
 	f.flushing.Add(taken)
 	for _, it := range taken {
 		total += it.Len
 		for off, p := it.Off, bytesOf(it); len(p) > 0; {
-			n := min(int64(len(p)), f.d.piece-off%f.d.piece)
-			jobs = f.addToJobs(jobs, off, p[:n:n])
+			n := min(int64(len(p)), step-off%step)
+			jobs = addToJobs(jobs, step, off, p[:n:n])
 			off, p = off+n, p[n:]
 		}
 	}
@@ -195,14 +197,15 @@ func (f *file) startJobs(r lcfs.Range, proto chunkio.Job) (left bool) {
 	return left
 }
 
-// addToJobs adds p to the last job, or to a new one. Runs end at multiples of d.piece, so that the
+// addToJobs adds p to the last job, or to a new one. Runs end at multiples of step, so that the
 // next run begins with a full block and their extents can be joined.
-func (f *file) addToJobs(jobs []*job, off int64, p []byte) []*job {
+func addToJobs(jobs []*job, step, off int64, p []byte) []*job {
 	if len(jobs) > 0 {
 		j := jobs[len(jobs)-1]
 		last := &j.Runs[len(j.Runs)-1]
-		joins := off%f.d.piece != 0 && j.end == off
-		if joins || j.size < f.d.piece && len(j.Runs) < maxRuns {
+		joins := off%step != 0 && j.end == off
+		hasRoom := j.size < step && len(j.Runs) < maxRuns
+		if joins || hasRoom {
 			if joins {
 				last.Parts = append(last.Parts, p)
 			} else {
@@ -229,8 +232,12 @@ func rangeOf(r *chunkio.Run) lcfs.Range {
 func (f *file) submitJob(j *job) {
 	f.jobs[j], j.session = struct{}{}, f.d.cfg.Meta.Session()
 	f.d.addPin(f)
-	j.Done = func(err error) { f.finishJob(j, err) }
+	j.Done = func(err error) {
+		f.d.endJob(&j.Job, j.size, err)
+		f.finishJob(j, err)
+	}
 	f.d.askForExtents(j)
+	f.d.meter.beginJob(&j.Job, j.size)
 	f.d.writer.Write(&j.Job)
 }
 

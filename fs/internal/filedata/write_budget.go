@@ -11,10 +11,15 @@ import (
 // budget counts the memory of dirty data and of data in flight, and lets writers wait for it.
 type budget struct {
 	*shares.Pool
+	allowed func() int64 // the limit for written; it takes no lock
 
-	mu    sync.Mutex
-	freed chan struct{} // closed when memory is freed; nil without waiters; guarded by mu
+	mu      sync.Mutex
+	written int64         // the part of the pool that holds the writes of programs; guarded by mu
+	freed   chan struct{} // closed when memory is freed; nil without waiters; guarded by mu
 }
+
+// largeWrite is the size from which on several writes at once could far exceed a low limit.
+const largeWrite = 64 << 10
 
 type overdraftKey struct{}
 
@@ -24,14 +29,18 @@ func WithOverdraft(ctx context.Context) context.Context {
 	return context.WithValue(ctx, overdraftKey{}, true)
 }
 
-// awaitRoom blocks until a party is within its share, and calls pressure while it is not. The
-// caller may then exceed the share by one write of n bytes. Waiting writers all wake at once, so
-// after a wait the bytes are counted here, and the caller adds only the difference.
+// awaitRoom blocks until a party has room, and calls pressure while it has none. The caller may
+// then exceed the room by one write of n bytes. Waiting writers all wake at once, so after a wait
+// the bytes are counted here, as those of a large write are. The caller adds only the difference.
 func (b *budget) awaitRoom(ctx context.Context, who shares.Party, n int, pressure func()) (counted int64, err error) {
+	if n >= largeWrite {
+		counted = int64(n)
+	}
 	for ; ; counted = int64(n) {
 		b.mu.Lock()
-		if b.Fits(who, 0) || ctx.Value(overdraftKey{}) != nil {
+		if b.hasRoom(who) || ctx.Value(overdraftKey{}) != nil {
 			b.Add(who, counted)
+			b.written += counted
 			b.mu.Unlock()
 			return counted, nil
 		}
@@ -49,13 +58,50 @@ func (b *budget) awaitRoom(ctx context.Context, who shares.Party, n int, pressur
 	}
 }
 
-// add counts n more bytes; n may be negative. It reports whether a goroutine still waits for room.
+// hasRoom reports whether a party is within its share of the memory, and of the line. The caller
+// holds mu.
+func (b *budget) hasRoom(who shares.Party) bool {
+	allowed := b.allowed()
+	return (b.written < allowed || b.Held(who) < allowed/8) && b.Fits(who, 0)
+}
+
+// add counts n more bytes of a program's writes; n may be negative. It reports whether a goroutine
+// still waits for room.
 func (b *budget) add(who shares.Party, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.Add(who, n); n < 0 && b.freed != nil {
+	b.written += n
+	b.Add(who, n)
+	if n < 0 {
+		b.wakeLocked()
+	}
+	return b.freed != nil
+}
+
+// addOwn is add for the memory of the mount's own work, such as compaction.
+func (b *budget) addOwn(n int64) {
+	b.Add(shares.Party{}, n)
+	if n < 0 {
+		b.wakeWriters()
+	}
+}
+
+func (b *budget) writtenBytes() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.written
+}
+
+// wakeWriters has the waiting writers look for room again.
+func (b *budget) wakeWriters() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.wakeLocked()
+}
+
+func (b *budget) wakeLocked() {
+	if b.freed != nil {
 		close(b.freed)
 		b.freed = nil
 	}
-	return b.freed != nil
 }

@@ -17,6 +17,7 @@ func testSharesOfDirtyBytes(t *testing.T) {
 	_, c := startData(t, 0)
 	d := New(newConfig(c, 64<<20)) // without Run
 	defer d.Close()
+	d.meter.limit.Store(d.meter.most)
 	impatient, cancel := context.WithCancel(t.Context())
 	cancel()
 	ino, p := lcfs.Ino(1), make([]byte, 256<<10)
@@ -50,6 +51,7 @@ func TestSmallFilesCountInFull(t *testing.T) {
 	const limit = 16 << 20
 	d := New(newConfig(c, limit)) // without Run
 	defer d.Close()
+	d.meter.limit.Store(d.meter.most)
 	impatient, cancel := context.WithCancel(t.Context())
 	cancel()
 	files := lcfs.Ino(1)

@@ -314,17 +314,20 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rul
 	d.mem.add(who, int64(cap(b))-counted)
 	done := make(chan error, 1)
 	started = true
-	d.writer.Write(&chunkio.Job{
+	j := &chunkio.Job{
 		Ino: ino, FID: fid, Mtime: mtime, Append: true, Note: handover.NoteOf(ctx), Wait: true, Attend: true,
 		Runs:     []chunkio.Run{{Parts: [][]byte{b}, Compress: rules.chooseCompress(int64(len(p)), true)}},
 		Replicas: rules.Replicas,
-		Done: func(err error) {
-			d.mem.add(who, -int64(cap(b)))
-			d.pool.Put(b)
-			over()
-			done <- err
-		},
-	})
+	}
+	j.Done = func(err error) {
+		d.endJob(j, int64(len(b)), err)
+		d.mem.add(who, -int64(cap(b)))
+		d.pool.Put(b)
+		over()
+		done <- err
+	}
+	d.meter.beginJob(j, int64(len(b)))
+	d.writer.Write(j)
 	f.mu.Unlock()
 	ctx.Done() // as in awaitJobs
 	d.writer.Attend()

@@ -142,11 +142,10 @@ func (d *Data) DropLost(l *Lost) {
 // wait for it.
 func (d *Data) Restore(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, l *Lost, mtime int64) error {
 	var jobs []*job
-	f := &file{d: d} // only for its method part, which splits bytes into jobs
 	for _, p := range l.Parts {
 		for off, b := p.Off, p.Bytes; len(b) > 0; {
 			n := min(int64(len(b)), d.piece-off%d.piece)
-			jobs = f.addToJobs(jobs, off, b[:n:n])
+			jobs = addToJobs(jobs, d.piece, off, b[:n:n])
 			off, b = off+n, b[n:]
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"lcfs/fs/internal/chunkio"
-	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -61,9 +60,9 @@ func (d *Data) reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, replicas 
 	r := extents[0].Range()
 	r.Len = extents[len(extents)-1].Range().End() - r.Off
 	b := d.pool.Get(int(r.Len))
-	d.mem.add(shares.Party{}, int64(cap(b)))
+	d.mem.addOwn(int64(cap(b)))
 	over := func() {
-		d.mem.add(shares.Party{}, -int64(cap(b)))
+		d.mem.addOwn(-int64(cap(b)))
 		d.pool.Put(b)
 	}
 	if err := d.readExtents(chunkio.ForUpkeep(ctx), ino, fid, extents, []lcfs.Range{r}, nil, r.Off, b); err != nil {

@@ -32,7 +32,8 @@ type File struct {
 	Read uint64
 	Size int64
 	// Quiet says that close need not commit data, so the caller may skip FlushFile. If that changes
-	// later, Write commits its data itself.
+	// later, Write commits its data itself. That would leave a far line idle, so a far mount does
+	// not set Quiet.
 	Quiet bool
 
 	project lcfs.ProjectID
@@ -78,7 +79,7 @@ func (o *openFiles) newFile(ctx context.Context, a *Attr, appends bool) (f File,
 		n, err := tx.Inode(ino)
 		if err == nil {
 			f = File{Ino: ino, FID: n.Rec.FID, Heard: heard, Append: appends, Content: tx.ContentVersion(n),
-				Quiet: tx.Owns(n) && !o.space.nearlyFull.Load(), project: n.Rec.Project()}
+				Quiet: tx.Owns(n) && !o.space.nearlyFull.Load() && !o.data.IsFar(), project: n.Rec.Project()}
 			*a = o.inodes.attrOf(tx, n)
 			f.Read, f.Size = a.Read, a.Size
 		}

@@ -122,7 +122,7 @@ func (f *pipe) hasEnded() bool {
 func (f *pipe) isAborted() bool { return f.err == syscall.ECONNRESET || f.err == net.ErrClosed }
 
 func (f *pipe) write(p []byte) {
-	latency := f.net.latency(f.from, f.to)
+	latency := f.net.latency(f.from, f.to) + f.net.occupyUplink(f.from, len(p))
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.err != nil || f.silent || len(p) == 0 { // nobody reads it

@@ -18,13 +18,14 @@ type Network struct {
 	ports     int                      // handed out by newPort; guarded by mu
 	cut       map[[2]string]bool       // from and to a machine: nothing passes; guarded by mu
 	slow      map[string]time.Duration // more latency to and from a machine; guarded by mu
+	uplinks   map[string]*uplink       // of the machines with a limited rate; guarded by mu
 	changed   chan struct{}            // closed when cut changes; guarded by mu
 }
 
 // NewSteady returns a network on which all messages take the same time.
 func NewSteady() *Network {
 	return &Network{listeners: map[string]*listener{}, cut: map[[2]string]bool{}, slow: map[string]time.Duration{},
-		changed: make(chan struct{})}
+		uplinks: map[string]*uplink{}, changed: make(chan struct{})}
 }
 
 // NewRandom returns a network whose latencies vary. It loses one packet in a thousand, which TCP
@@ -52,6 +53,38 @@ func (n *Network) Delay(ip string, d time.Duration) { n.changeLinks(func() { n.s
 
 // EndDelays takes all delays back.
 func (n *Network) EndDelays() { n.changeLinks(func() { clear(n.slow) }) }
+
+// uplink is the line on which a machine sends.
+type uplink struct {
+	rate   int64     // bits per second
+	freeAt time.Time // when the line has sent all earlier messages
+}
+
+// smallMessage is the most bytes that pass the large messages of other connections, as they would
+// with TCP.
+const smallMessage = 4 << 10
+
+// LimitRate lets a machine send only so many bits per second.
+func (n *Network) LimitRate(ip string, rate int64) {
+	n.changeLinks(func() { n.uplinks[ip] = &uplink{rate: rate} })
+}
+
+// occupyUplink returns the time that a machine needs to send its next message.
+func (n *Network) occupyUplink(from string, size int) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	u := n.uplinks[from]
+	if u == nil {
+		return 0
+	}
+	own := time.Duration(int64(size) * 8 * int64(time.Second) / u.rate)
+	queued := max(time.Until(u.freeAt), 0) + own
+	u.freeAt = time.Now().Add(queued)
+	if size <= smallMessage {
+		return own
+	}
+	return queued
+}
 
 // changeLinks changes what passes between machines.
 func (n *Network) changeLinks(change func()) {

@@ -89,11 +89,11 @@ func (r *copyRun) runCopy(ctx context.Context, cmd *cobra.Command, target string
 }
 
 func (r *copyRun) describeProgress(took time.Duration) string {
-	read, begun := uint64(r.counts.Read.Load()), uint64(r.counts.Begun.Load())
+	sent, begun := uint64(r.counts.Sent()), uint64(r.counts.Begun.Load())
 	line := fmt.Sprintf("%d copied, %d unchanged, %s at %s/s", r.counts.Copied.Load(), r.counts.Unchanged.Load(),
-		cli.Size(read), cli.Size(uint64(float64(read)/took.Seconds())))
-	if begun > read+1<<20 {
-		line += ", at least " + cli.Size(begun-read) + " to go"
+		cli.Size(sent), cli.Size(uint64(float64(sent)/took.Seconds())))
+	if begun > sent+1<<20 {
+		line += ", at least " + cli.Size(begun-sent) + " to go"
 	}
 	return line
 }

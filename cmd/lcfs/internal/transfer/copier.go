@@ -51,6 +51,20 @@ type Counts struct {
 	Bytes                      atomic.Int64 // in the copied files
 	Read                       atomic.Int64 // bytes so far
 	Begun                      atomic.Int64 // bytes in the files that the copy has opened
+
+	target atomic.Pointer[volumeTarget] // of a put
+	sent   atomic.Int64                 // the last result of Sent
+}
+
+// Sent returns how many of the bytes read so far have reached the target, at least. One goroutine
+// at a time may call it.
+func (c *Counts) Sent() int64 {
+	sent := c.Read.Load()
+	if t := c.target.Load(); t != nil {
+		sent = max(sent-t.volume.UnsentBytes(), c.sent.Load())
+	}
+	c.sent.Store(sent)
+	return sent
 }
 
 // A directory is a directory of the target.

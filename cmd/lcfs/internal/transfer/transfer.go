@@ -120,7 +120,9 @@ func beginPut(ctx, calls context.Context, v *fs.Volume, dir string, o Options) (
 	if err != nil {
 		return nil, err
 	}
-	return newCopier(ctx, localSource{}, t, drafts, o), nil
+	c := newCopier(ctx, localSource{}, t, drafts, o)
+	c.Counts.target.Store(t)
+	return c, nil
 }
 
 // findPlace returns the directory of the target that takes the copies, and an item for each source.
