@@ -149,7 +149,7 @@ func (c *cutOff) stat(r *request, vol tree) (a ops.Attr, err error) {
 		return err
 	})
 	if last != nil {
-		a = last.attr
+		return last.attr, nil
 	}
 	if err == nil {
 		c.noteCheck(r.thread)
