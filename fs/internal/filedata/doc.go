@@ -94,6 +94,8 @@
 //   - Servers that need over 3 s for each commit look like a slow line, and get small commits.
 //   - Small files and compression. The limit counts memory, of which the line carries only a part.
 //     The next bytes may save nothing, so a job counts with at most three times that part.
+//   - A commit that waits for further jobs shows no slow line; see estimateSendTime.
+//   - Small writes beside an upload get an eighth of the limit more, so editors and logs go on.
 //   - Several parties. A party with less than an eighth of the limit does not wait for the others.
 //   - Compaction and salvage neither count nor wait. They lower the rate that programs get.
 //   - A takeover. The rate is unknown, and the inherited bytes count and measure it.

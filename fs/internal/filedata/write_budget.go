@@ -15,6 +15,7 @@ type budget struct {
 
 	mu      sync.Mutex
 	written int64         // the part of the pool that holds the writes of programs; guarded by mu
+	filled  int64         // written after the last large write, or its lowest value since; guarded by mu
 	freed   chan struct{} // closed when memory is freed; nil without waiters; guarded by mu
 }
 
@@ -38,9 +39,12 @@ func (b *budget) awaitRoom(ctx context.Context, who shares.Party, n int, pressur
 	}
 	for ; ; counted = int64(n) {
 		b.mu.Lock()
-		if b.hasRoom(who) || ctx.Value(overdraftKey{}) != nil {
+		if b.hasRoom(who, n) || ctx.Value(overdraftKey{}) != nil {
 			b.Add(who, counted)
 			b.written += counted
+			if n >= largeWrite {
+				b.filled = b.written
+			}
 			b.mu.Unlock()
 			return counted, nil
 		}
@@ -58,11 +62,13 @@ func (b *budget) awaitRoom(ctx context.Context, who shares.Party, n int, pressur
 	}
 }
 
-// hasRoom reports whether a party is within its share of the memory, and of the line. The caller
-// holds mu.
-func (b *budget) hasRoom(who shares.Party) bool {
+// hasRoom reports whether a party is within its share of the memory, and of the line. An upload
+// keeps the line's share full, so small writes get an eighth more. The caller holds mu.
+func (b *budget) hasRoom(who shares.Party, n int) bool {
 	allowed := b.allowed()
-	return (b.written < allowed || b.Held(who) < allowed/8) && b.Fits(who, 0)
+	fitsBesideUpload := n < largeWrite && b.written < b.filled+allowed/8
+	fitsLine := b.written < allowed || b.Held(who) < allowed/8 || fitsBesideUpload
+	return fitsLine && b.Fits(who, 0)
 }
 
 // add counts n more bytes of a program's writes; n may be negative. It reports whether a goroutine
@@ -73,6 +79,7 @@ func (b *budget) add(who shares.Party, n int64) bool {
 	b.written += n
 	b.Add(who, n)
 	if n < 0 {
+		b.filled = min(b.filled, b.written)
 		b.wakeLocked()
 	}
 	return b.freed != nil

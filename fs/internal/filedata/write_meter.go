@@ -12,17 +12,18 @@ import (
 
 // doc.go has the reasons for these values, under "Slow lines".
 const (
-	sendTime    = 3 * time.Second // the line sends the unsent bytes in this time,
-	sendTrips   = 4               // and in so many round trips more
-	firstLimit  = 1 << 20         // bytes, while the rate is unknown
-	leastLimit  = 256 << 10       // bytes, on any line
-	leastLoad   = 1 << 20         // bytes in flight that show the rate, whatever the limit is
-	rateMemory  = 4 * time.Second // of sending; older commits fade from the rate
-	forgetAfter = time.Minute     // without a load, the rate is unknown again
-	outageAfter = 10              // seconds without a commit, while the rate is unknown
-	recallPart  = 4               // during a recall, the limit is for this part of the time,
-	recallTicks = 2               // and for so many seconds longer
-	mostSaving  = 3               // a job counts with at most so many times its bytes on the line
+	sendTime     = 3 * time.Second      // the line sends the unsent bytes in this time,
+	sendTrips    = 4                    // and in so many round trips more
+	firstLimit   = 1 << 20              // bytes, while the rate is unknown
+	leastLimit   = 256 << 10            // bytes, on any line
+	leastLoad    = 1 << 20              // bytes in flight that show the rate, whatever the limit is
+	rateMemory   = 4 * time.Second      // of sending; older commits fade from the rate
+	forgetAfter  = time.Minute          // without a load, the rate is unknown again
+	outageAfter  = 10                   // seconds without a commit, while the rate is unknown
+	recallPart   = 4                    // during a recall, the limit is for this part of the time,
+	recallTicks  = 2                    // and for so many seconds longer
+	longestDelay = maxAge + time.Second // of a commit that waits for further jobs
+	mostSaving   = 3                    // a job counts with at most so many times its bytes on the line
 )
 
 // sendMeter measures how fast jobs are committed, and derives the limit for unsent bytes.
@@ -36,6 +37,8 @@ type sendMeter struct {
 	isLoaded bool       // inFlight was large enough to show the rate, and has not been 0 since
 	since    time.Time  // the last sample, or when inFlight last left 0
 	gathered int64      // bytes committed since then
+	urgent   int        // jobs whose commit waits for no further job
+	dueAt    time.Time  // since when a commit is surely due; zero: it may wait for further jobs
 
 	bytes, seconds float64   // fading sums of the samples; 0 bytes: the rate is unknown
 	hasSample      bool      // since the last tick
@@ -55,10 +58,22 @@ func (m *sendMeter) beginJob(j *chunkio.Job, size int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.inFlight == 0 {
-		m.since, m.gathered, m.isLoaded = time.Now(), 0, false
+		m.since, m.gathered, m.isLoaded, m.dueAt = time.Now(), 0, false, time.Time{}
 	}
 	m.inFlight += memoryOfJob(j, size)
 	m.isLoaded = m.isLoaded || m.inFlight >= min(m.limit.Load()/4, leastLoad)
+	if !j.Later {
+		m.urgent++
+	}
+	m.noteDueCommit(time.Now())
+}
+
+// noteDueCommit sets dueAt if the jobs in flight begin a commit. The caller holds mu.
+func (m *sendMeter) noteDueCommit(now time.Time) {
+	isDue := m.urgent > 0 || m.inFlight >= m.limit.Load()/4
+	if isDue && m.dueAt.IsZero() {
+		m.dueAt = now
+	}
 }
 
 // endJob records the outcome of a job, and reports whether the limit has risen.
@@ -67,6 +82,9 @@ func (m *sendMeter) endJob(j *chunkio.Job, size int64, err error) (hasRisen bool
 	defer m.mu.Unlock()
 	memory := memoryOfJob(j, size)
 	m.inFlight -= memory
+	if !j.Later {
+		m.urgent--
+	}
 	if err != nil {
 		return false
 	}
@@ -94,11 +112,29 @@ func (m *sendMeter) applyRate() (hasRisen bool) {
 // samples in full, but counts only in part, so that the rate soon recovers from an outage. The
 // caller holds mu.
 func (m *sendMeter) takeSample(now time.Time) {
-	took := max(now.Sub(m.since), time.Nanosecond)
+	took := m.estimateSendTime(now)
 	kept := math.Exp(-took.Seconds() / rateMemory.Seconds())
 	m.bytes = m.bytes*kept + float64(m.gathered)
 	m.seconds = m.seconds*kept + min(took, 4*rateMemory).Seconds()
-	m.since, m.gathered, m.hasSample = now, 0, true
+	m.since, m.gathered, m.hasSample = m.since.Add(took), 0, true
+	m.dueAt = time.Time{}
+	m.noteDueCommit(now)
+}
+
+// estimateSendTime returns how long the line has needed for the gathered bytes. Until their commit
+// was due, they may have been sent, or only have waited. Within that doubt, the known rate decides.
+// The caller holds mu.
+func (m *sendMeter) estimateSendTime(now time.Time) time.Duration {
+	most := max(now.Sub(m.since), time.Nanosecond)
+	if m.bytes == 0 {
+		return most
+	}
+	least := max(most-longestDelay, time.Nanosecond)
+	if !m.dueAt.IsZero() {
+		least = max(least, now.Sub(m.dueAt))
+	}
+	expected := min(float64(m.gathered)/m.bytes*m.seconds, most.Seconds())
+	return max(time.Duration(expected*float64(time.Second)), least)
 }
 
 // tick forgets an old rate, and sets the limit while the rate is unknown. Call it every second,

@@ -138,6 +138,14 @@ func TestLimitFollowsLine(t *testing.T) {
 		}
 		u.wantLimit(uploadMemory, uploadMemory)
 	})
+	runUploader(t, "fast, with commits that wait", 1000*mbit, near, func(u *uploader) {
+		u.upload(1<<20, time.Second, 0)
+		for range 3 {
+			u.write(u.Context(), 2<<20)
+			time.Sleep(10 * time.Second)
+		}
+		u.wantLimit(uploadMemory, uploadMemory)
+	})
 	runUploader(t, "slow from the start", 2*mbit, near, func(u *uploader) { u.upload(3<<20, 5*time.Second, 0.95) })
 	runUploader(t, "slow and far", 2*mbit, 150*time.Millisecond, func(u *uploader) {
 		u.upload(8<<20, 6*time.Second, 0.9)
@@ -204,6 +212,13 @@ func TestLimitWithOtherLoads(t *testing.T) {
 		end()
 		time.Sleep(3 * time.Second)
 		u.wantLimit(2.5e6, 3.5e6)
+	})
+	runUploader(t, "small writes of the uploader", 2*mbit, time.Millisecond, func(u *uploader) {
+		u.write(u.Context(), 3<<20)
+		defer u.d.BeginRecall()()
+		if took := u.write(u.Context(), 100); took > 0 {
+			u.Errorf("the write waits %v", took)
+		}
 	})
 	runUploader(t, "another party", 2*mbit, time.Millisecond, func(u *uploader) {
 		u.write(u.Context(), firstLimit)
