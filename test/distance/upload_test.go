@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"lcfs/test/cluster"
 	"lcfs/test/harness/line"
@@ -17,10 +18,12 @@ func BenchmarkUpload(b *testing.B) {
 		b.Skip(why)
 	}
 	raisePriority(b)
-	for _, mbit := range []int64{100, 10, 2} {
+	const far = 20 * time.Millisecond
+	for _, shape := range []line.Shape{{RoundTrip: time.Millisecond, Rate: 100e6}, {RoundTrip: far, Rate: 100e6},
+		{RoundTrip: far, Rate: 10e6}, {RoundTrip: far, Rate: 2e6}} {
 		for _, command := range []string{"cp", "put"} {
-			b.Run(fmt.Sprint(mbit, "Mbit/", command), func(b *testing.B) {
-				site := startSite(b, line.Shape{RoundTrip: shape.RoundTrip, Rate: mbit * 1e6}, nil)
+			b.Run(fmt.Sprint(shape.RoundTrip, ",", shape.Rate/1e6, "Mbit/", command), func(b *testing.B) {
+				site := startSite(b, shape, nil)
 				got, err := site.MeasureUpload(Upload{Command: command, Files: 8, Size: 20 << 20})
 				if err != nil {
 					b.Fatal(err)
