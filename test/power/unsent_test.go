@@ -100,7 +100,8 @@ func (l *laptop) saveOffline(dir string) (join func()) {
 	write("lease", nil) // so that the mount has the directory to itself, and need not ask
 	join = l.Cut(l, laptopMount)
 	for _, name := range []string{"old", "new"} {
-		content := make([]byte, 1300_000) // too much for a commit to carry it
+		// too much for a commit to carry it, and little enough for a line whose rate is unknown
+		content := make([]byte, 400_000)
 		rand.Read(content)
 		l.files[filepath.Join(dir, name)] = content
 		write(name, content)
