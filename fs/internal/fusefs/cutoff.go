@@ -149,10 +149,10 @@ func (c *cutOff) stat(r *request, vol tree) (a ops.Attr, err error) {
 		return err
 	})
 	if last != nil {
-		return last.attr, nil
+		a = last.attr
 	}
 	if err == nil {
-		c.noteCheck(r.thread)
+		c.noteCheck(r.thread, last)
 	}
 	return a, err
 }

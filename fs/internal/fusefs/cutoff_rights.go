@@ -61,11 +61,13 @@ func (c *cutOff) checkAssumedRights(conn *conn) {
 	c.recordAssumedRights()
 }
 
-// noteCheck is called before a thread gets the top's attributes.
-func (c *cutOff) noteCheck(thread uint32) {
+// noteCheck is called before a thread gets the top's attributes. assumed is nil if they have just
+// been read.
+func (c *cutOff) noteCheck(thread uint32, assumed *topState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.recheck != nil {
+	isCurrent := assumed == nil || assumed.rights == c.top.rights
+	if c.recheck != nil && isCurrent {
 		c.recheck.checked[thread] = true
 	}
 }
