@@ -96,12 +96,12 @@ func (l *laptop) saveOffline(dir string) (join func()) {
 	}
 	l.must(os.Mkdir(filepath.Join(l.Mounts[0], dir), 0o755))
 	write("old", []byte("yesterday's work"))
+	write("large", make([]byte, 8<<20)) // the mount measures its line, and then takes over 1 MiB
 	l.MustRun(l, "sync", l.Mounts[0])
 	write("lease", nil) // so that the mount has the directory to itself, and need not ask
 	join = l.Cut(l, laptopMount)
 	for _, name := range []string{"old", "new"} {
-		// too much for a commit to carry it, and little enough for a line whose rate is unknown
-		content := make([]byte, 400_000)
+		content := make([]byte, 1300_000) // too much for a commit to carry it
 		rand.Read(content)
 		l.files[filepath.Join(dir, name)] = content
 		write(name, content)
