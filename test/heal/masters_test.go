@@ -3,6 +3,7 @@ package heal
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -144,4 +145,82 @@ func TestFailedSyncs(t *testing.T) {
 	if _, err := os.Stat(state + ".damaged"); err != nil {
 		t.Errorf("a damaged state was not found: %v", err)
 	}
+}
+
+// TestRottedRow flips a bit in the inodes of the running leader. A program must read all files
+// without an error, because the leader stops and another master leads. The next start of the old
+// leader rebuilds its state.
+func TestRottedRow(t *testing.T) {
+	const files = 200
+	w := NewCheckedCluster(t, cluster.Config{Masters: 3, Chunkservers: 1, Replicas: 1})
+	w.Votes(2)
+	for i := range files {
+		w.Must(w.Write(fmt.Sprint("file", i), 10, 0, nil))
+	}
+	leader := w.Leader()
+	path := filepath.Join(w.Dir, "data", leader, "state.db")
+	var content []byte
+	var keyEnds []int
+	cluster.Wait(t, "the inodes in "+path, func() (err error) {
+		content, err = os.ReadFile(path)
+		inodes := 0
+		keyEnds, inodes = findInodeKeys(content)
+		if inodes <= files { // the top directory is one more
+			return errors.Join(err, fmt.Errorf("it has %d", inodes))
+		}
+		return nil
+	})
+	state, err := os.OpenFile(path, os.O_WRONLY, 0)
+	w.Must(err)
+	for _, end := range keyEnds {
+		_, err := state.WriteAt([]byte{content[end-1] ^ 1}, int64(end-1))
+		w.Must(err)
+	}
+	w.Must(state.Close())
+
+	for name := range w.Sums {
+		w.Must(w.Read(1, name))
+	}
+	cluster.Wait(t, leader+" to stop", func() error {
+		if w.Running(leader) {
+			return errors.New("it runs")
+		}
+		return nil
+	})
+	log, err := os.ReadFile(filepath.Join(w.Dir, "log", leader+".log"))
+	if !bytes.Contains(log, []byte("the master's state.db is damaged")) || bytes.Contains(log, []byte("panic")) {
+		t.Errorf("%s does not say why it stops: %v\n%s", leader, err, log)
+	}
+	w.Up(t)
+	if _, err := os.Stat(path + ".damaged"); err != nil {
+		t.Errorf("the state was not rebuilt: %v", err)
+	}
+	w.Kill(t, w.Leader()) // the cluster now needs the rebuilt master
+	w.Must(w.Write("after", 10, 0, nil))
+	w.ReadAll()
+}
+
+// findInodeKeys searches all leaves of a bbolt file, also the free ones. It returns the end of one
+// inode's key in each leaf that has inodes, and the number of different inodes.
+func findInodeKeys(file []byte) (keyEnds []int, inodes int) {
+	const leafFlag, headSize, elementSize = 2, 16, 16
+	native, keys := binary.NativeEndian, map[string]bool{}
+	for at := 0; at+os.Getpagesize() <= len(file); at += os.Getpagesize() {
+		page, last := file[at:at+os.Getpagesize()], 0
+		if native.Uint64(page) != uint64(at/len(page)) || native.Uint16(page[8:]) != leafFlag {
+			continue
+		}
+		for i := range min(int(native.Uint16(page[10:])), len(page)/elementSize-1) {
+			element := headSize + i*elementSize
+			begin := element + int(native.Uint32(page[element+4:]))
+			end := begin + int(native.Uint32(page[element+8:]))
+			if end <= len(page) && begin < end && page[begin] == 'i' {
+				keys[string(page[begin:end])], last = true, at+end
+			}
+		}
+		if last > 0 {
+			keyEnds = append(keyEnds, last)
+		}
+	}
+	return keyEnds, len(keys)
 }

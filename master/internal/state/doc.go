@@ -21,10 +21,9 @@
 // while the store or a raft snapshot receives them. A read searches all generations before the
 // store.
 //
-// After an orderly stop, or if only the process has died, Open checks the tree above the rows and
-// the master serves at once; a goroutine verifies the rows meanwhile (intact.go). After a power
-// cut, Open verifies all rows first. Each raft snapshot, backup and offsite copy verifies the rows
-// that it copies. The master rebuilds a damaged state from the log.
+// The store checks each page that it reads, and the master stops at a wrong one (damage.go). Close
+// saves the checksums of the pages, so the next Open reads only the tree above the rows. After any
+// other end, Open verifies all rows first. The master rebuilds a damaged state from the log.
 //
 // # Snapshots
 //
@@ -146,6 +145,6 @@
 // command at a time. A View holds mu shared, and so sees whole commands. Only Restore waits for a
 // write to the disk with mu held. Apply waits without mu while the overlay is too old or too large.
 //
-// One goroutine writes the overlay from Open to Close, and a second one may verify the rows. Each
-// Restore adds a goroutine that closes the old file once no raft snapshot reads it.
+// One goroutine writes the overlay from Open to Close. Each Restore adds a goroutine that closes
+// the old file once no raft snapshot reads it.
 package state

@@ -37,7 +37,7 @@ func (m *Machine) Import(r io.Reader) error {
 	}
 	m.writing.Lock()
 	defer m.writing.Unlock()
-	return m.swapInRestoredStore()
+	return m.swapInRestoredStore(b)
 }
 
 // readImportedRows calls put for each row. put must not keep its arguments. The rows of a later

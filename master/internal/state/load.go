@@ -17,6 +17,7 @@ type Loader struct{ t *tx }
 // most; now is their time. The log and older raft snapshots lack these rows, so a master that is
 // built from them gets a different state.
 func (m *Machine) Load(now int64, f func(l *Loader)) {
+	defer m.stopAtDamage()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.waitForFlush()
@@ -57,6 +58,7 @@ func (l *Loader) NewRange(sid lcfs.SessionID, count uint32) *Result {
 // more rows than Load. fill calls put for each row in key order, and stops after an error. A new
 // row replaces an old row with the same key.
 func (m *Machine) LoadFiles(inodes uint64, fill func(put func(key, val []byte) error) error) error {
+	defer m.stopAtDamage()
 	m.Load(0, func(l *Loader) { l.t.counters().Inodes += inodes })
 	if err := m.flush(); err != nil {
 		return err
@@ -70,8 +72,9 @@ func (m *Machine) LoadFiles(inodes uint64, fill func(put func(key, val []byte) e
 	old, stop := iter.Pull2(m.iterateStoredRows)
 	defer stop()
 	oldKey, oldVal, more := old()
+	hasOldRowBefore := func(next []byte) bool { return more && (next == nil || string(oldKey) < string(next)) }
 	below := func(next []byte) (err error) { // puts the old rows before next; nil: all
-		for ; err == nil && more && (next == nil || string(oldKey) < string(next)); oldKey, oldVal, more = old() {
+		for ; err == nil && hasOldRowBefore(next); oldKey, oldVal, more = old() {
 			err = b.Put(oldKey, oldVal)
 		}
 		return err
@@ -95,7 +98,7 @@ func (m *Machine) LoadFiles(inodes uint64, fill func(put func(key, val []byte) e
 	if err := b.Finish(); err != nil {
 		return err
 	}
-	return m.swapInRestoredStore()
+	return m.swapInRestoredStore(b)
 }
 
 // iterateStoredRows lists the rows of the store.

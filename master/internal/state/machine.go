@@ -21,8 +21,8 @@ type Config struct {
 	Dir string // must exist; the state's file is Dir/state.db
 	Log *slog.Logger
 	// Fatal ends the process with err as the reason. The state calls Fatal when going on would make
-	// it differ from the other masters: at a command of a newer lcfs, or when the disk fails. If
-	// Fatal is nil or returns, the state panics.
+	// it differ from the other masters: at a command of a newer lcfs, at a damaged page, or when
+	// the disk fails. Several goroutines may call it. If Fatal is nil or returns, the state panics.
 	Fatal func(err error)
 	Fault *fault.Set // points: state.checkpoint, state.checkpointed, state.restore
 }
@@ -48,7 +48,7 @@ type Machine struct {
 	stop    chan struct{}
 	wake    chan struct{} // the overlay is full
 	noRoom  atomic.Bool   // the store's disk has no room for the overlay
-	damaged atomic.Bool   // see noteDamage
+	failed  atomic.Bool   // fatal was called
 	tx      *tx           // of Apply
 	// caches the result of View.Servers; nil after a server's row has changed; set under mu
 	servers  atomic.Pointer[[]Server]
@@ -86,45 +86,48 @@ func Open(cfg Config) (*Machine, error) {
 	if err := os.Remove(path + newSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, lcfs.E("open state", lcfs.Other, err)
 	}
-	intact, err := takeIntactMark(path)
-	if err != nil {
-		return nil, lcfs.E("open state", lcfs.Other, err)
+	m := &Machine{cfg: cfg, stop: make(chan struct{}), wake: make(chan struct{}, 1), mostLeaves: mostLeaves}
+	m.flushed = sync.NewCond(&m.mu)
+	m.tx = &tx{history: newHistory(m), margin: metadataMargin, step: freeStep, page: sweepStep}
+	err := m.openStore(path)
+	if errors.Is(err, boltstore.ErrDamaged) { // the first attempt has used up the saved sums
+		err = m.openStore(path)
 	}
-	s, err := boltstore.Open(path, !intact)
+	if err != nil {
+		return nil, err
+	}
+	m.measureDisk()
+	m.running.Go(m.runFlusher)
+	return m, nil
+}
+
+// openStore opens and uses the store, or an empty one if the store's full check fails.
+func (m *Machine) openStore(path string) error {
+	s, err := boltstore.Open(path)
 	if lcfs.KindOf(err) == lcfs.Corrupt {
-		cfg.Log.Warn("the state is damaged and is made anew from the log", "file", path, "kept", path+damagedSuffix,
+		m.cfg.Log.Warn("the state is damaged and is made anew from the log", "file", path, "kept", path+damagedSuffix,
 			"err", err)
 		if err = os.Rename(path, path+damagedSuffix); err == nil {
 			s, err = boltstore.OpenUnchecked(path)
 		}
 	}
 	if err != nil {
-		return nil, lcfs.E("open state "+path, lcfs.Other, err)
+		return lcfs.E("open state "+path, lcfs.Other, err)
 	}
 	if s.NeedsRebuild() {
-		cfg.Log.Warn("an earlier lcfs has left a fault in the state's file, which can crash this master; "+
+		m.cfg.Log.Warn("an earlier lcfs has left a fault in the state's file, which can crash this master; "+
 			"free as much disk space as the file has, and restart the master", "file", path, "bytes", s.Size())
 	}
-	m := &Machine{cfg: cfg, stop: make(chan struct{}), wake: make(chan struct{}, 1), mostLeaves: mostLeaves}
-	m.flushed = sync.NewCond(&m.mu)
-	m.tx = &tx{history: newHistory(m), margin: metadataMargin, step: freeStep, page: sweepStep}
 	if err := m.useStore(s); err != nil {
-		return nil, errors.Join(err, s.Close())
+		return errors.Join(err, s.Close())
 	}
-	m.measureDisk()
-	m.running.Go(m.runFlusher)
-	if intact {
-		m.running.Go(func() { m.verifyRows(s) })
-	} else {
-		m.markIntact(true)
-	}
-	return m, nil
+	return nil
 }
 
 // Remove deletes the state in dir. The state must not be open.
 func Remove(dir string) error {
 	path := filepath.Join(dir, fileName)
-	for _, name := range []string{path + intactSuffix, path} {
+	for _, name := range []string{path + boltstore.SumsSuffix, path} {
 		if err := os.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return lcfs.E("remove state", lcfs.Other, err)
 		}
@@ -139,8 +142,12 @@ func (m *Machine) useStore(s store) error {
 		return lcfs.E("open state", lcfs.IO, err)
 	}
 	defer v.Release()
+	var row []byte
+	if err := boltstore.CatchDamage(func() { row = v.Get(tableKey(tTotals)) }); err != nil {
+		return lcfs.E("open state", lcfs.Corrupt, err)
+	}
 	var next totals
-	if row := v.Get(tableKey(tTotals)); row != nil {
+	if row != nil {
 		if next, err = parseTotals(row); err != nil {
 			return lcfs.E("open state", lcfs.Other, err)
 		}
@@ -161,12 +168,13 @@ func (m *Machine) useStore(s store) error {
 func (m *Machine) Close() error {
 	close(m.stop)
 	m.running.Wait()
-	err := errors.Join(m.flush(), m.store.Close())
-	if err != nil || m.damaged.Load() {
-		return errors.Join(err, removeIntactMark(filepath.Join(m.cfg.Dir, fileName)))
+	err := m.flush()
+	if err == nil && !m.failed.Load() {
+		if err := m.store.SaveSums(); err != nil { // such as a full disk
+			m.cfg.Log.Warn("the next start reads all of the state first", "err", err)
+		}
 	}
-	m.markIntact(false)
-	return nil
+	return errors.Join(err, m.store.Close())
 }
 
 // AppliedIndex returns the index of the last command in the state.
@@ -178,8 +186,10 @@ func (m *Machine) AppliedIndex() uint64 {
 
 // View calls f with the current state. f must be quick, must not block, and must not call View.
 func (m *Machine) View(f func(v *View)) {
+	defer m.stopAtDamage()
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	m.refuseDamagedStore()
 	r := &reader{m: m}
 	defer r.release()
 	f(&View{r})
@@ -188,6 +198,7 @@ func (m *Machine) View(f func(v *View)) {
 // Apply applies log entries in order and returns a *Result for each. Entries up to Applied are
 // skipped and return nil.
 func (m *Machine) Apply(entries []consensus.Entry) []any {
+	defer m.stopAtDamage()
 	results := make([]any, len(entries))
 	commands := make([]parsedEntry, len(entries))
 	for i := range entries {
@@ -217,6 +228,7 @@ func (m *Machine) applyOne(index uint64, e *parsedEntry) any {
 		return nil
 	}
 	m.waitForFlush()
+	m.refuseDamagedStore()
 	r := m.tx.applyEntry(index, e.entry)
 	if index/markEvery != m.totals.Applied/markEvery {
 		m.totals.Mark = StateChecksum{index, m.totals.Sum}
@@ -229,9 +241,7 @@ func (m *Machine) applyOne(index uint64, e *parsedEntry) any {
 }
 
 func (m *Machine) fatal(err error) {
-	if ferr := removeIntactMark(filepath.Join(m.cfg.Dir, fileName)); ferr != nil {
-		err = errors.Join(err, ferr)
-	}
+	m.failed.Store(true)
 	if m.cfg.Fatal != nil {
 		m.cfg.Fatal(err)
 	}

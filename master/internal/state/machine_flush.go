@@ -76,10 +76,10 @@ func (m *Machine) runFlusher() {
 		case <-tick.C:
 		case <-m.wake:
 		}
-		if m.damaged.Load() {
-			m.fatal(m.noteDamage(boltstore.ErrDamaged))
-		}
 		err := m.flushUnless(m.isScattered)
+		if m.isStoreDamaged() {
+			m.fatal(describeDamage())
+		}
 		if err != nil && !boltstore.IsFull(err) {
 			m.fatal(err)
 		}

@@ -26,7 +26,6 @@ const (
 )
 
 type stateSnapshot struct {
-	m    *Machine
 	gens []*generation
 	base boltstore.View
 }
@@ -40,23 +39,21 @@ func (m *Machine) Snapshot() (consensus.Snapshot, error) {
 	if err != nil {
 		return nil, lcfs.E("snapshot", lcfs.IO, err)
 	}
-	return &stateSnapshot{m, m.freezeGeneration(), base}, nil
+	return &stateSnapshot{m.freezeGeneration(), base}, nil
 }
 
 func (s *stateSnapshot) Release() { s.base.Release() }
 
-// scanRows calls f for each row in order, until f returns false. After the last row, it verifies
-// the rows of the store: the caller would give a damaged row a new, valid checksum. After an
-// error, the caller must not complete its copy, and the master stops within a second.
-func (s *stateSnapshot) scanRows(f func(key, val []byte) bool) (err error) {
-	defer func() {
-		if p := recover(); p == boltstore.ErrDamaged {
-			err = s.m.noteDamage(boltstore.ErrDamaged)
-		} else if p != nil {
-			panic(p)
-		}
-	}()
-	scanOverlayAndStore(s.gens, s.base, nil, nil, func(key, val []byte, _ bool) bool { return f(key, val) })
+// scanRows calls f for each row in order, until f returns false. After an error, the caller must
+// not complete its copy, which would give a damaged row a new, valid checksum. The master then
+// stops within a second.
+func (s *stateSnapshot) scanRows(f func(key, val []byte) bool) error {
+	err := boltstore.CatchDamage(func() {
+		scanOverlayAndStore(s.gens, s.base, nil, nil, func(key, val []byte, _ bool) bool { return f(key, val) })
+	})
+	if err != nil {
+		return describeDamage()
+	}
 	return nil
 }
 
@@ -106,28 +103,25 @@ func (m *Machine) Restore(r io.Reader) error {
 	if err := os.Remove(path + newSuffix); err != nil && !os.IsNotExist(err) {
 		return lcfs.E("restore state", lcfs.Other, err)
 	}
-	if err := fillStore(path+newSuffix, r); err != nil {
+	b, err := fillStore(path+newSuffix, r)
+	if err != nil {
 		return lcfs.E("restore state", lcfs.Other, err)
 	}
 	m.writing.Lock()
 	defer m.writing.Unlock()
-	if err := m.swapInRestoredStore(); err != nil {
-		return err
-	}
-	m.markIntact(true)
-	return nil
+	return m.swapInRestoredStore(b)
 }
 
-// swapInRestoredStore replaces the store and the overlay with the new file. The caller holds
-// writing.
-func (m *Machine) swapInRestoredStore() error {
+// swapInRestoredStore replaces the store and the overlay with the new file, which b has finished.
+// The caller holds writing.
+func (m *Machine) swapInRestoredStore(b *boltstore.Builder) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	old := m.store
 	err := m.cfg.Fault.At("state.restore")
 	var s store
 	if err == nil {
-		s, err = replaceStoreFile(filepath.Join(m.cfg.Dir, fileName))
+		s, err = replaceStoreFile(filepath.Join(m.cfg.Dir, fileName), b)
 	}
 	if err == nil {
 		err = m.useStore(s)
@@ -144,38 +138,38 @@ func (m *Machine) swapInRestoredStore() error {
 }
 
 // replaceStoreFile renames the new file over the old one, syncs the directory, and opens the file.
-func replaceStoreFile(path string) (store, error) {
+func replaceStoreFile(path string, b *boltstore.Builder) (store, error) {
 	if err := os.Rename(path+newSuffix, path); err != nil {
 		return nil, err
 	}
 	if err := disk.SyncDir(filepath.Dir(path)); err != nil {
 		return nil, err
 	}
-	return boltstore.OpenUnchecked(path)
+	return b.OpenStore(path)
 }
 
 // fillStore builds a synced store from a raft snapshot.
-func fillStore(path string, r io.Reader) error {
+func fillStore(path string, r io.Reader) (*boltstore.Builder, error) {
 	rows, err := openSnapshot(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer rows.z.Close()
 	b, err := boltstore.NewBuilder(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for {
 		key, val, err := rows.nextRow()
 		if err == nil && key == nil {
-			return b.Finish()
+			return b, b.Finish()
 		}
 		if err == nil {
 			err = b.Put(key, val)
 		}
 		if err != nil {
 			b.Abandon()
-			return err
+			return nil, err
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (m *Machine) Rehearse(w io.Writer) error {
 		return lcfs.E("snapshot", lcfs.IO, err)
 	}
 	gens[len(gens)-1] = newest
-	s := &stateSnapshot{m, gens, base}
+	s := &stateSnapshot{gens, base}
 	defer s.Release()
 	return s.Stream(w)
 }

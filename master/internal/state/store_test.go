@@ -37,7 +37,7 @@ func TestDamagedFile(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, fileName), withRenamedSumBucket(whole), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := boltstore.Open(filepath.Join(dir, fileName), true); lcfs.KindOf(err) != lcfs.Corrupt {
+	if _, err := boltstore.Open(filepath.Join(dir, fileName)); lcfs.KindOf(err) != lcfs.Corrupt {
 		t.Errorf("without the sum: %v", err)
 	}
 	rnd, found := rand.New(rand.NewPCG(7, 0)), 0

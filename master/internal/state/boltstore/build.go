@@ -1,6 +1,7 @@
 package boltstore
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -22,6 +23,7 @@ type Builder struct {
 	spare    []byte   // the pages before out, in use until their write reports on written
 	written  chan error
 	sum      uint64
+	sums     pageSums
 	ending   bool // the last page of each level is being written
 }
 
@@ -101,6 +103,10 @@ func (b *Builder) writePage(p *page, flags uint16) error {
 	b.out = p.appendTo(b.out, b.next, flags, b.pageSize)
 	pages := (len(b.out) - from + b.pageSize - 1) / b.pageSize
 	b.out = append(b.out, make([]byte, from+pages*b.pageSize-len(b.out))...)
+	b.sums.byPage = append(b.sums.byPage, make([]uint32, int(b.next)+pages-len(b.sums.byPage))...)
+	if flags != pageFree {
+		b.sums.byPage[b.next] = sumPage(b.out[from:])
+	}
 	b.next += uint64(pages)
 	if len(b.out) < buildAhead {
 		return nil
@@ -123,6 +129,7 @@ func (b *Builder) flush() error {
 // Finish writes the remaining pages and the headers, syncs the file, and closes it.
 func (b *Builder) Finish() error {
 	root, err := b.writeTopPages()
+	b.sums.root = root
 	if err = errors.Join(err, <-b.written); err == nil {
 		err = b.writeHeaders(root)
 	}
@@ -159,6 +166,10 @@ func (b *Builder) writeHeaders(root uint64) error {
 	return nil
 }
 
+// OpenStore opens the finished file, which may have a new name. It reads no rows: the store gets
+// the checksums of the pages as the Builder made them.
+func (b *Builder) OpenStore(path string) (*Store, error) { return openWithSums(path, b.sums) }
+
 // Abandon closes the unfinished file.
 func (b *Builder) Abandon() {
 	<-b.written
@@ -168,63 +179,68 @@ func (b *Builder) Abandon() {
 // NewSuffix ends the name of a file that is to replace a store. A crash may leave that file behind.
 const NewSuffix = ".new"
 
-// openRebuilt replaces a verified store by a new file with the same rows, and opens that file. If
-// the disk has no room for it, openRebuilt opens the old one: commands may then free space.
-func openRebuilt(path string) (*Store, error) {
-	old, err := OpenUnchecked(path)
+// openRebuilt replaces the store by a new file with the same rows, and opens that file. If the disk
+// has no room for it, openRebuilt returns the old store: commands may then free space.
+func (s *Store) openRebuilt(path string) (*Store, error) {
+	b, err := s.replaceFile(path)
 	if err != nil {
-		return nil, err
-	}
-	if err = old.replaceFile(path); err != nil {
 		_ = os.Remove(path + NewSuffix) // there may be none
 		if lcfs.KindOf(err) != lcfs.NoSpace {
-			return nil, errors.Join(err, old.Close())
+			return nil, errors.Join(err, s.Close())
 		}
-		old.needsRebuild = true
-		return old, nil
+		s.needsRebuild = true
+		return s, nil
 	}
-	if err := errors.Join(disk.SyncDir(filepath.Dir(path)), old.Close()); err != nil {
+	if err := errors.Join(disk.SyncDir(filepath.Dir(path)), s.Close()); err != nil {
 		return nil, err
 	}
-	return OpenUnchecked(path)
+	return b.OpenStore(path)
 }
 
 // NeedsRebuild reports whether Open had no room to rebuild the file. A Write may then panic.
 func (s *Store) NeedsRebuild() bool { return s.needsRebuild }
 
-// replaceFile gives path to a copy of the store. After an error, path is unchanged.
-func (s *Store) replaceFile(path string) error {
+// replaceFile gives path to a copy of the store, and returns the copy's Builder. After an error,
+// path is unchanged.
+func (s *Store) replaceFile(path string) (*Builder, error) {
 	var old syscall.Stat_t
-	if err := errors.Join(syscall.Stat(path, &old), s.copyRows(path+NewSuffix)); err != nil {
-		return err
+	if err := syscall.Stat(path, &old); err != nil {
+		return nil, err
+	}
+	b, err := NewBuilder(path + NewSuffix)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.copyRows(b); err != nil {
+		b.Abandon()
+		return nil, err
+	}
+	if err := b.Finish(); err != nil {
+		return nil, err
 	}
 	if int(old.Uid) != os.Geteuid() { // root has started the master of a service
 		if err := os.Chown(path+NewSuffix, int(old.Uid), int(old.Gid)); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return os.Rename(path+NewSuffix, path)
+	return b, os.Rename(path+NewSuffix, path)
 }
 
-// copyRows builds a store with all current rows.
-func (s *Store) copyRows(path string) error {
+// copyRows puts all current rows into b.
+func (s *Store) copyRows(b *Builder) error {
 	v, err := s.Read()
 	if err != nil {
 		return err
 	}
 	defer v.Release()
-	b, err := NewBuilder(path)
-	if err != nil {
-		return err
-	}
-	for c := v.Seek(nil); ; c.Next() {
-		key, val := c.Row()
-		if key == nil {
-			return b.Finish()
+	damage := CatchDamage(func() {
+		for c := v.Seek(nil); err == nil; c.Next() {
+			key, val := c.Row()
+			if key == nil {
+				return
+			}
+			err = b.Put(key, val)
 		}
-		if err := b.Put(key, val); err != nil {
-			b.Abandon()
-			return err
-		}
-	}
+	})
+	return cmp.Or(damage, err)
 }

@@ -33,7 +33,7 @@ func TestBuilder(t *testing.T) {
 		if err := b.Finish(); err != nil {
 			t.Fatal(err)
 		}
-		s, err := Open(path, true)
+		s, err := Open(path)
 		if err != nil {
 			t.Fatalf("%d rows: %v", n, err)
 		}
@@ -51,7 +51,7 @@ func TestBuilder(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if s, err = Open(path, true); err != nil {
+		if s, err = Open(path); err != nil {
 			t.Fatalf("%d rows, changed: %v", n, err)
 		}
 		v, err := s.Read()
@@ -124,8 +124,8 @@ func deleteLastRows(t *testing.T, s *Store, n int) {
 func TestBuilderEndsAnywhere(t *testing.T) {
 	for n := range 100 {
 		path := buildLongKeys(t, n, func(*Builder) error { return nil })
-		if hasLoneChild, err := checkFile(path, true); hasLoneChild || err != nil {
-			t.Errorf("%d rows: a branch has only one child: %v; %v", n, hasLoneChild, err)
+		if tree, err := checkFile(path); err != nil || tree.lone.Load() {
+			t.Errorf("%d rows: a branch has only one child, or: %v", n, err)
 		}
 		s, err := OpenUnchecked(path)
 		if err != nil {
@@ -143,12 +143,15 @@ func TestOldBranchWithOneChild(t *testing.T) {
 		return buildLongKeys(t, n, func(b *Builder) error { return b.finishPage(level) })
 	}
 	for _, level := range []int{1, 2} {
-		for _, rows := range []bool{true, false} {
+		for _, hasSavedSums := range []bool{true, false} {
 			path, owner := build(level), cmp.Or(os.Geteuid(), 1) // root opens another user's file
 			if err := os.Chown(path, owner, -1); err != nil {
 				t.Fatal(err)
 			}
-			s, err := Open(path, rows)
+			if hasSavedSums {
+				saveSums(t, path)
+			}
+			s, err := Open(path)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -157,21 +160,25 @@ func TestOldBranchWithOneChild(t *testing.T) {
 				t.Errorf("the owner is %d, want %d; a rebuild is missing: %v; %v", now.Uid, owner, s.NeedsRebuild(), err)
 			}
 			deleteLastRows(t, s, n)
-			if hasLoneChild, err := checkFile(path, true); hasLoneChild || err != nil {
-				t.Errorf("level %d: a branch still has only one child: %v; %v", level, hasLoneChild, err)
+			if tree, err := checkFile(path); err != nil || tree.lone.Load() {
+				t.Errorf("level %d: a branch still has only one child, or: %v", level, err)
 			}
 		}
 	}
 
 	path := build(1)
+	saveSums(t, path)
 	content, err := os.ReadFile(path)
 	if err == nil {
-		err = os.WriteFile(path, bytes.Replace(content, []byte("value"), []byte("wrong"), 1), 0o600)
+		err = os.WriteFile(path, bytes.Replace(content, longKey(10), longKey(11), 1), 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(path, false); lcfs.KindOf(err) != lcfs.Corrupt {
+	if _, err := Open(path); !errors.Is(err, ErrDamaged) {
+		t.Errorf("a damaged row, with saved sums: %v", err)
+	}
+	if _, err := Open(path); lcfs.KindOf(err) != lcfs.Corrupt {
 		t.Errorf("a damaged row: %v", err)
 	}
 
@@ -179,7 +186,7 @@ func TestOldBranchWithOneChild(t *testing.T) {
 	if err := os.Symlink("/dev/full", path+NewSuffix); err != nil {
 		t.Fatal(err)
 	}
-	s, err := Open(path, true)
+	s, err := Open(path)
 	if err != nil || !s.NeedsRebuild() {
 		t.Fatal("without room for a copy:", err)
 	}

@@ -17,7 +17,9 @@ import (
 
 // bbolt has no checksums of its data pages. So each transaction also updates the sum over all rows,
 // and Open reads the pages itself before bbolt sees the file. Open always reads the branches,
-// because they show which pages are free. It reads the leaves only on request.
+// because they show which pages are free. Without saved sums (sums_saved.go), it makes a full
+// check: it also reads the leaves, compares the rows with their sum, and computes the sums of the
+// pages. All later reads trust those sums, so the full check must refuse any change that matters.
 
 var sumName = []byte("sum") // of the bucket, and of its only key
 
@@ -31,6 +33,9 @@ type tree struct {
 	used   []atomic.Uint64 // a bit for every other page in use
 	reads  atomic.Int64    // pages that were read
 	lone   atomic.Bool     // a branch has only one child
+
+	sums         []uint32 // see pageSums.byPage
+	hasSavedSums bool     // otherwise the full check fills in sums
 }
 
 const (
@@ -38,9 +43,10 @@ const (
 	scanPages = 256 // pages per read in a scan of all pages
 )
 
-// readTree reads the branches of the store in f, and the leaves too if rows is true. No other
-// process may have f open. Kind Corrupt: the file is damaged.
-func readTree(f *os.File, rows bool) (t *tree, err error) {
+// readTree reads the branches of the store in f, and the leaves too unless saved has the sums of
+// its pages. No other process may have f open. Kind Corrupt: the file is damaged, or the sums are
+// those of another file.
+func readTree(f *os.File, saved []byte) (t *tree, err error) {
 	h, err := readHeader(f)
 	if err != nil {
 		return nil, err
@@ -54,10 +60,15 @@ func readTree(f *os.File, rows bool) (t *tree, err error) {
 	}
 	words := h.pages/64 + 1
 	t = &tree{header: h, file: f, leaves: make([]atomic.Uint64, words), used: make([]atomic.Uint64, words)}
+	t.sums = parseSavedSums(saved, h)
+	t.hasSavedSums = t.sums != nil
+	if !t.hasSavedSums {
+		t.sums = make([]uint32, h.pages)
+	}
 	err = catchPanic(func() {
 		if top := t.checkBuckets(); top != 0 {
 			t.readBranches(top)
-			t.scanLeaves(rows)
+			t.scanLeaves()
 		}
 	})
 	if err != nil {
@@ -109,31 +120,52 @@ func markPageOnce(of []atomic.Uint64, id uint64) {
 	}
 }
 
+// recordBranch marks the pages of a branch or of the root as used, and records their sum.
+func (t *tree) recordBranch(p diskPage) {
+	for more := range 1 + p.more {
+		markPageOnce(t.used, p.id()+more)
+	}
+	if !t.hasSavedSums {
+		t.sums[p.id()] = sumPage(p.b)
+	}
+}
+
 // checkBuckets checks both buckets and returns the root page of the rows. 0 means that the rows are
 // so few that their bucket is inline, like the bucket of the sum.
 func (t *tree) checkBuckets() (top uint64) {
 	root := t.loadPage(t.root, pageLeaf)
-	markPageOnce(t.used, t.root)
+	t.recordBranch(root)
 	names := root.checkedKeys(nil, nil)
 	if len(names) == 0 {
 		return 0 // the process died right after it created the file
 	}
-	if len(names) != 2 || !bytes.Equal(names[0], bucketName) || !bytes.Equal(names[1], sumName) ||
-		root.elementFlags(0) != ofBucket || root.elementFlags(1) != ofBucket {
+	hasNames := slices.EqualFunc(names, [][]byte{bucketName, sumName}, bytes.Equal)
+	if !hasNames || root.elementFlags(0) != ofBucket || root.elementFlags(1) != ofBucket {
 		panic("its buckets are not those that were made")
 	}
-	sum := inlineBucketPage(root.val(1))
-	if sum.count != 1 || !bytes.Equal(sum.key(0), sumName) || len(sum.val(0)) != 8 {
+	sum := checkInlineBucket(root.val(1))
+	hasOneRow := sum.count == 1 && sum.elementFlags(0) == 0
+	if !hasOneRow || !bytes.Equal(sum.key(0), sumName) || len(sum.val(0)) != 8 {
 		panic("there is no sum of its rows")
 	}
 	t.sum = be.Uint64(sum.val(0))
 	if top = native.Uint64(root.val(0)); top == 0 {
 		var have, firsts atomic.Uint64
-		if t.sumLeafRows(inlineBucketPage(root.val(0)), 0, &have, &firsts); have.Load() != t.sum {
+		t.sumLeafRows(checkInlineBucket(root.val(0)), 0, &have, &firsts)
+		if have.Load() != t.sum {
 			panic(otherRows)
 		}
 	}
 	return top
+}
+
+// checkInlineBucket returns the page in a bucket's value, and panics unless the bucket is inline.
+func checkInlineBucket(val []byte) diskPage {
+	p := inlineBucketPage(val[:len(val):len(val)])
+	if native.Uint64(val) != 0 || p.id() != 0 || p.flags != pageLeaf {
+		panic("an inline bucket is malformed")
+	}
+	return p
 }
 
 const otherRows = "its rows are not those that were written"
@@ -161,13 +193,14 @@ func (t *tree) readBranches(top uint64) {
 		below := make([][]branch, len(level))
 		runParallel(len(level), readers, func(i int) {
 			p := t.loadPage(level[i].id, pageBranch)
-			for more := range 1 + p.more {
-				markPageOnce(t.used, level[i].id+more)
-			}
+			t.recordBranch(p)
 			if p.count == 1 {
 				t.lone.Store(true)
 			}
 			keys := append(p.checkedKeys(level[i].least, level[i].end), level[i].end)
+			if level[i].id != top && !bytes.Equal(keys[0], level[i].least) {
+				panic(fmt.Sprintf("page %d begins with another key than its parent has for it", level[i].id))
+			}
 			for j, key := range keys[:p.count] {
 				if height == 1 {
 					t.recordLeaf(keys[j:], p.child(j))
@@ -191,17 +224,18 @@ func (t *tree) recordLeaf(keys [][]byte, id uint64) {
 	}
 }
 
-// scanLeaves finds the overflow pages of the leaves. If rows is true, it also verifies the rows.
-// The order of keys across leaves needs no check of its own: sum proves which rows exist, and
-// firsts proves where each leaf begins.
-func (t *tree) scanLeaves(rows bool) {
+// scanLeaves finds the overflow pages of the leaves. A full check also verifies and sums the
+// leaves. The order of keys across leaves needs no check of its own: sum proves which rows exist,
+// and firsts proves where each leaf begins.
+func (t *tree) scanLeaves() {
+	isFull := !t.hasSavedSums
 	var sum, firsts atomic.Uint64
 	blocks := int((t.pages + scanPages - 1) / scanPages)
 	runParallel(blocks, readers, func(i int) {
 		from := uint64(i) * scanPages
 		end := min(from+scanPages, t.pages)
 		var block []byte
-		if rows {
+		if isFull {
 			block = t.readPages(from, end-from)
 		}
 		for id := from; id < end; id++ {
@@ -209,12 +243,14 @@ func (t *tree) scanLeaves(rows bool) {
 			switch {
 			case !isPageMarked(t.leaves, id):
 				continue
-			case rows:
+			case isFull:
 				p = t.parsePage(id, block[(id-from)*uint64(t.pageSize):], pageLeaf)
 				if id+p.more >= end {
 					p = t.loadPage(id, pageLeaf)
 				}
+				p = readWholePage(p.b, int(t.pageSize))
 				t.sumLeafRows(p, id, &sum, &firsts)
+				t.sums[id] = sumPage(p.b)
 			case id+1 == t.pages || isPageMarked(t.leaves, id+1) || isPageMarked(t.used, id+1):
 				continue // the leaf cannot have an overflow page
 			default:
@@ -225,7 +261,7 @@ func (t *tree) scanLeaves(rows bool) {
 			}
 		}
 	})
-	if rows && (sum.Load() != t.sum || firsts.Load() != t.firsts.Load()) {
+	if isFull && (sum.Load() != t.sum || firsts.Load() != t.firsts.Load()) {
 		panic(otherRows)
 	}
 }
@@ -289,46 +325,57 @@ func (t *tree) writeFreeList() error {
 	return t.file.Sync()
 }
 
-// Open checks a store and opens it, or creates an empty one. It checks the tree above the rows, and
-// all rows too if rows is true. Kind Corrupt: the file is damaged. Kind VersionMismatch: the file
-// has an unknown version of bbolt's format, and stays unchanged.
+// Open checks a store and opens it, or creates an empty one. If SaveSums has saved the sums of the
+// last transaction, Open checks only the tree above the rows. Kind Corrupt: the file is damaged.
+// Kind VersionMismatch: the file has an unknown version of bbolt's format, and stays unchanged.
+// ErrDamaged: a page differs from its sum, and a second Open makes a full check.
 //
 // The Builder of 0.4 and earlier could leave a branch with only one child, on which bbolt panics.
 // Open rebuilds such a file, if the disk has room for a copy: see Store.NeedsRebuild.
-func Open(path string, rows bool) (*Store, error) {
-	hasLoneChild, err := checkFile(path, rows)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+func Open(path string) (*Store, error) {
+	t, err := checkFile(path)
+	if err != nil {
 		return nil, err
 	}
-	if hasLoneChild {
-		return openRebuilt(path)
+	if t == nil {
+		return OpenUnchecked(path)
 	}
-	return OpenUnchecked(path)
+	s, err := openWithSums(path, pageSums{root: t.root, byPage: t.sums})
+	if err == nil && t.lone.Load() {
+		return s.openRebuilt(path)
+	}
+	return s, err
 }
 
-// checkFile also checks the rows if a branch has only one child: a copy of damaged rows would get
-// a valid sum.
-func checkFile(path string, rows bool) (hasLoneChild bool, err error) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+// checkFile checks a store's file, and writes its free list. It returns nil if the file is missing
+// or empty.
+func checkFile(path string) (*tree, error) {
+	saved, err := takeSavedSums(path)
 	if err != nil {
-		return false, err
+		return nil, err
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
 	}
 	defer disk.Unlock(f) // bbolt locks the file next
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return false, lcfs.E("check state", lcfs.Unavailable, err)
+		return nil, lcfs.E("check state", lcfs.Unavailable, err)
 	}
 	if info, err := f.Stat(); err != nil || info.Size() == 0 {
-		return false, err
+		return nil, err
 	}
-	t, err := readTree(f, rows)
-	if err == nil && t.lone.Load() && !rows {
-		t, err = readTree(f, true)
+	t, err := readTree(f, saved)
+	if lcfs.KindOf(err) == lcfs.Corrupt && saved != nil { // only the full check condemns a file
+		t, err = readTree(f, nil)
 	}
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	if err = t.writeFreeList(); IsFull(err) {
 		err = nil // on a full disk bbolt finds the free pages itself; commands may then free space
 	}
-	return t.lone.Load(), err
+	return t, err
 }

@@ -86,25 +86,25 @@ func writeRandomRows(t *testing.T, s *Store, transactions int) map[string]string
 // TestFreePages has bbolt check the free list that Open has written.
 func TestFreePages(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
-	s, err := Open(path, true)
+	s, err := Open(path)
 	must(t, err)
 	want := writeRandomRows(t, s, 15)
-	for _, rows := range []bool{false, true} {
-		s, err := Open(path, rows)
+	for _, hasSavedSums := range []bool{false, true} {
+		s, err := Open(path)
 		must(t, err)
 		if n := s.db.Stats().FreePageN; n < 10 {
 			t.Errorf("%d free pages: this tries nothing", n)
 		}
 		must(t, s.db.View(func(tx *bbolt.Tx) error {
 			for err := range tx.Check() {
-				t.Errorf("all rows: %v: %v", rows, err)
+				t.Errorf("with saved sums: %v: %v", hasSavedSums, err)
 			}
 			return nil
 		}))
 		if !maps.Equal(rowsOf(t, s), want) {
 			t.Error("other rows")
 		}
-		must(t, s.Close())
+		must(t, errors.Join(s.SaveSums(), s.Close()))
 	}
 }
 
@@ -119,7 +119,7 @@ func TestSmallerPages(t *testing.T) {
 		s, err := OpenUnchecked(path)
 		must(t, err)
 		want := writeRandomRows(t, s, transactions)
-		s, err = Open(path, true)
+		s, err = Open(path)
 		must(t, err)
 		if !maps.Equal(rowsOf(t, s), want) {
 			t.Errorf("other rows after %d transactions", transactions)
@@ -141,7 +141,7 @@ func TestUnknownFormat(t *testing.T) {
 		native.PutUint64(h[headerSize-8:], sum.Sum64())
 	}
 	must(t, os.WriteFile(path, newer, 0o600))
-	if _, err := Open(path, true); lcfs.KindOf(err) != lcfs.VersionMismatch {
+	if _, err := Open(path); lcfs.KindOf(err) != lcfs.VersionMismatch {
 		t.Errorf("another format: %v", err)
 	}
 	if after, err := os.ReadFile(path); err != nil || !bytes.Equal(after, newer) {
@@ -149,21 +149,26 @@ func TestUnknownFormat(t *testing.T) {
 	}
 	newer[20] ^= 0x10
 	must(t, os.WriteFile(path, newer, 0o600))
-	if _, err := Open(path, true); lcfs.KindOf(err) != lcfs.Corrupt {
+	if _, err := Open(path); lcfs.KindOf(err) != lcfs.Corrupt {
 		t.Errorf("headers that disagree: %v", err)
 	}
 }
 
-// TestStart counts the pages that are read before a state is served: none with rows.
+// TestStart counts the pages that are read before a state is served. With saved sums, these are
+// none with rows. Without, each page is read once.
 func TestStart(t *testing.T) {
-	for _, n := range []int{10_000, 100_000} {
-		f := buildStoreFile(t, n)
-		tree, err := readTree(f, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if reads := tree.reads.Load(); reads*1000 > int64(n)+10_000 {
+	for _, n := range []int64{10_000, 100_000} {
+		path := buildStoreFile(t, int(n)).Name()
+		saveSums(t, path)
+		quick, err := checkFile(path)
+		must(t, err)
+		if reads := quick.reads.Load(); reads*1000 > n+10_000 {
 			t.Errorf("%d pages are read before %d rows are served", reads, n)
+		}
+		full, err := checkFile(path)
+		must(t, err)
+		if reads := full.reads.Load(); reads > int64(full.pages)+quick.reads.Load() {
+			t.Errorf("a full check reads %d pages of %d", reads, full.pages)
 		}
 	}
 }
@@ -196,8 +201,11 @@ func BenchmarkGrowthStart(b *testing.B) {
 	for _, n := range []int{100_000, 1_000_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			f := buildStoreFile(b, n)
+			saveSums(b, f.Name())
+			saved, err := takeSavedSums(f.Name())
+			must(b, err)
 			for b.Loop() {
-				if _, err := readTree(f, false); err != nil {
+				if _, err := readTree(f, saved); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -26,7 +26,7 @@ func TestRefusedWithoutReading(t *testing.T) {
 				must(t, b.Put(key, key))
 			}
 			must(t, b.Finish())
-			s, err := Open(path, true)
+			s, err := Open(path)
 			must(t, err)
 			next := uint64(1 << 40)
 			put := func(rows int) (garbage uint64, err error) {
@@ -61,7 +61,7 @@ func TestRefusedWithoutReading(t *testing.T) {
 			_, err = put(1)
 			must(t, err)
 			must(t, s.Close())
-			s, err = Open(path, true)
+			s, err = Open(path)
 			must(t, err)
 			must(t, s.Close())
 		})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"os"
+	"sort"
 
 	"lcfs/pkg/lcfs"
 )
@@ -160,7 +161,8 @@ func (t *tree) readPages(id, pages uint64) []byte {
 	return b
 }
 
-// loadPage reads a page of the given kind; kind 0 accepts a branch or a leaf.
+// loadPage reads a page of the given kind; kind 0 accepts a branch or a leaf. If the tree has saved
+// sums, the page must match its sum.
 func (t *tree) loadPage(id uint64, kind uint16) diskPage {
 	if id < 2 || id >= t.pages {
 		panic(fmt.Sprintf("there is no page %d", id))
@@ -169,15 +171,28 @@ func (t *tree) loadPage(id uint64, kind uint16) diskPage {
 	if p.more > 0 {
 		p.b = t.readPages(id, 1+p.more)
 	}
+	if t.hasSavedSums && sumPage(p.b) != t.sums[id] {
+		panic(fmt.Sprintf("page %d differs from its saved sum", id))
+	}
 	return p
 }
 
 func (t *tree) parsePage(id uint64, b []byte, kind uint16) diskPage {
 	p := readPage(b)
-	if native.Uint64(b) != id || p.flags != pageBranch && p.flags != pageLeaf || kind != 0 && p.flags != kind ||
-		p.more > 2*MaxValue/uint64(t.pageSize)+1 || id+p.more >= t.pages { // no row is that long
-		panic(fmt.Sprintf("page %d calls itself %d, with flags %d and %d more", id, native.Uint64(b), p.flags, p.more))
+	isOfTree := p.flags == pageBranch || p.flags == pageLeaf
+	isOfKind := isOfTree && (kind == 0 || p.flags == kind)
+	isTooLong := p.more > 2*MaxValue/uint64(t.pageSize)+1 || id+p.more >= t.pages // no row is that long
+	if p.id() != id || !isOfKind || isTooLong {
+		panic(fmt.Sprintf("page %d calls itself %d, with flags %d and %d more", id, p.id(), p.flags, p.more))
 	}
+	return p
+}
+
+// readWholePage returns the page at the start of b, cut off behind its overflow pages.
+func readWholePage(b []byte, pageSize int) diskPage {
+	p := readPage(b)
+	end := (1 + p.more) * uint64(pageSize)
+	p.b = b[:end:end]
 	return p
 }
 
@@ -190,6 +205,8 @@ func inlineBucketPage(val []byte) diskPage {
 	b := val[16:]
 	return diskPage{b: b, flags: native.Uint16(b[8:]), count: int(native.Uint16(b[10:]))}
 }
+
+func (p diskPage) id() uint64 { return native.Uint64(p.b) }
 
 func (p diskPage) element(i int) []byte { return p.b[pageHead+i*pageElement:] }
 
@@ -211,6 +228,41 @@ func (p diskPage) elementFlags(i int) uint32 { return native.Uint32(p.element(i)
 func (p diskPage) val(i int) []byte {
 	_, at := p.keyAndValueOffset(i)
 	return p.b[at:][:native.Uint32(p.element(i)[12:])]
+}
+
+// usedBytes returns the bytes of a leaf without the padding behind its last value.
+func (p diskPage) usedBytes() int {
+	if p.count == 0 {
+		return pageHead
+	}
+	_, at := p.keyAndValueOffset(p.count - 1)
+	return at + len(p.val(p.count-1))
+}
+
+// findElement returns the child of a branch that covers key, or the first row of a leaf whose key
+// is not smaller.
+func (p diskPage) findElement(key []byte) int {
+	if p.flags == pageBranch {
+		return sort.Search(p.count-1, func(i int) bool { return bytes.Compare(p.key(i+1), key) > 0 })
+	}
+	return sort.Search(p.count, func(i int) bool { return bytes.Compare(p.key(i), key) >= 0 })
+}
+
+// iterateChildren yields the ids of the pages below a branch. For the page that names the buckets,
+// it yields the top page of the rows, unless they are inline.
+func (p diskPage) iterateChildren(yield func(id uint64) bool) {
+	if p.flags == pageBranch {
+		for i := range p.count {
+			if !yield(p.child(i)) {
+				return
+			}
+		}
+		return
+	}
+	namesBuckets := p.count > 0 && p.elementFlags(0) == ofBucket
+	if namesBuckets && native.Uint64(p.val(0)) != 0 {
+		yield(native.Uint64(p.val(0)))
+	}
 }
 
 // checkedKeys returns all keys of a page. It panics unless they are in order and in [least, end);

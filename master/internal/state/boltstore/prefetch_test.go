@@ -29,22 +29,22 @@ func TestPrefetchPages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tx, err := s.db.Begin(false)
+	v, err := s.openView()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = tx.Rollback() }()
+	defer v.Release()
 	f, err := os.Open(s.db.Path())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	pages, err := readTree(f, false)
+	pages, err := readTree(f, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	found := 0
-	leaves := s.leavesForKeys(tx, keys)
+	leaves := v.findLeaves(keys)
 	for _, id := range leaves {
 		for _, key := range pages.loadPage(id, pageLeaf).checkedKeys(nil, nil) {
 			if _, ok := slices.BinarySearchFunc(keys, key, bytes.Compare); ok {
@@ -52,7 +52,7 @@ func TestPrefetchPages(t *testing.T) {
 			}
 		}
 	}
-	if found != len(keys)/2 || len(s.leavesForKeys(tx, keys[7:8])) != 1 {
+	if found != len(keys)/2 || len(v.findLeaves(keys[7:8])) != 1 {
 		t.Errorf("%d of %d rows were found, on %d pages", found, len(keys)/2, len(leaves))
 	}
 	s.PrefetchPages(keys[:2])

@@ -1,7 +1,7 @@
 package boltstore
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -12,38 +12,7 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
 )
-
-// View reads the rows of one moment, for one goroutine. Its results are valid until Release and
-// must not be changed.
-type View interface {
-	Get(key []byte) []byte  // nil if the key has no row
-	Seek(key []byte) Cursor // the first row whose key is not smaller
-	Release()
-}
-
-// Cursor points to a row. Behind the last row or before the first, its key is nil.
-//
-// Seek and Next panic with ErrDamaged at a key that is out of order. A cursor that goes from
-// Seek(nil) to the end also adds up the rows, and panics if the store has another sum.
-type Cursor interface {
-	Row() (key, val []byte)
-	Next()
-	Prev() // also from behind the last row
-}
-
-// Batch collects the changes of one transaction.
-type Batch interface {
-	Put(key, val []byte) error
-	Delete(key []byte) error
-}
-
-// ErrClosed is the cause of an error of a Store after Close.
-var ErrClosed = bolterrors.ErrDatabaseNotOpen
-
-// ErrDamaged is the panic of a Cursor that has found damage.
-var ErrDamaged = errors.New(otherRows)
 
 // MaxValue is the length of the longest value. Open takes a longer page for damage.
 const MaxValue = 1 << 20
@@ -69,9 +38,13 @@ type Store struct {
 	page    int      // bytes in a page
 	size    atomic.Int64
 	writing sync.Mutex // held over transactions that write
-	seen    []byte     // guarded by writing: Verify has read the rows below this key
-	seenSum uint64     // guarded by writing: sum over the current rows below seen
-	ahead   readAhead  // of Verify
+	damaged atomic.Bool
+
+	publishing sync.RWMutex // a change of sums and buckets holds it, and writing too
+	sums       pageSums     // of the commit that new views read
+	buckets    diskPage     // a copy of that commit's root page
+	// guarded by writing: by page id, 1 if that commit's tree has the page; see publishCommit
+	links []uint8
 
 	reserved int64 // guarded by writing: the file has blocks up to here
 	needs    int64 // guarded by writing: estimated bytes of the last transaction
@@ -81,9 +54,12 @@ type Store struct {
 	needsRebuild bool
 }
 
-// OpenUnchecked opens or creates a store without checking it. Use it only for a new file or for one
-// that a Builder has just finished.
-func OpenUnchecked(path string) (*Store, error) {
+// OpenUnchecked opens or creates a store, and takes all its pages for right. Use it only for a new
+// file.
+func OpenUnchecked(path string) (*Store, error) { return openWithSums(path, pageSums{}) }
+
+// openWithSums opens or creates a store whose pages have these checksums.
+func openWithSums(path string, sums pageSums) (*Store, error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{
 		Timeout:         time.Second, // for the file's lock
 		InitialMmapSize: mapSize(path),
@@ -93,33 +69,34 @@ func OpenUnchecked(path string) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	// This file keeps btrfs's copy-on-write, unlike the log, and so has btrfs's checksums. Our own
-	// sum shows damage only after all rows are read. If a full disk refuses a write, the log still
-	// has the changes.
+	// This file keeps btrfs's copy-on-write, unlike the log, and so has btrfs's checksums. If a
+	// full disk refuses a write, the log still has the changes.
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	s := &Store{db: db, file: file, page: db.Info().PageSize}
-	err = db.Update(func(tx *bbolt.Tx) error {
-		s.size.Store(tx.Size())
-		if tx.Bucket(bucketName) != nil {
-			return nil
-		}
-		_, err := tx.CreateBucket(bucketName)
-		if err != nil {
-			return err
-		}
-		sum, err := tx.CreateBucket(sumName)
-		if err != nil {
-			return err
-		}
-		return sum.Put(sumName, be.AppendUint64(nil, 0))
-	})
-	if err != nil {
+	s.adoptSums(sums)
+	if err := s.commitChanges(s.createBuckets); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
+}
+
+// createBuckets gives a new file its buckets.
+func (s *Store) createBuckets(tx *bbolt.Tx) error {
+	s.size.Store(tx.Size())
+	if tx.Bucket(bucketName) != nil {
+		return nil
+	}
+	if _, err := tx.CreateBucket(bucketName); err != nil {
+		return err
+	}
+	sum, err := tx.CreateBucket(sumName)
+	if err != nil {
+		return err
+	}
+	return sum.Put(sumName, be.AppendUint64(nil, 0))
 }
 
 // mapSize returns how many bytes of a file to map. The size leaves room for growth, because
@@ -143,7 +120,11 @@ func mapSize(path string) int {
 }
 
 // Close waits until all views are released, and closes the file.
-func (s *Store) Close() error { return errors.Join(s.db.Close(), s.file.Close()) }
+func (s *Store) Close() error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return errors.Join(s.db.Close(), s.file.Close())
+}
 
 // Size returns the bytes of the file that are or were in use, as of the last transaction.
 func (s *Store) Size() int64 { return s.size.Load() }
@@ -159,37 +140,28 @@ func (s *Store) Used() int64 {
 	return tx.Size() - int64(stats.FreePageN+stats.PendingPageN)*int64(s.page)
 }
 
-// Read opens a view of the current rows. Later writes do not change the view.
-func (s *Store) Read() (View, error) {
-	tx, err := s.db.Begin(false)
-	if err != nil {
-		return nil, err
-	}
-	b := tx.Bucket(bucketName)
-	return &boltView{tx, b, b.Cursor()}, nil
-}
-
 // Write applies the changes that f makes in one synced transaction. After an error or a crash, the
-// store has all of them or none.
+// store has all of them or none. After ErrDamaged, the file may also have a copy of the damage; its
+// rows then differ from their sum, which the next Open finds.
 func (s *Store) Write(f func(b Batch) error) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	b := &boltBatch{seen: s.seen, seenSum: s.seenSum}
+	if s.IsDamaged() {
+		return ErrDamaged
+	}
 	free, err := s.countFreePages()
 	if err != nil {
 		return err
 	}
 	reserved := false
-	err = s.db.Update(func(tx *bbolt.Tx) error {
-		sum := tx.Bucket(sumName)
-		b.b, b.sum = tx.Bucket(bucketName), be.Uint64(sum.Get(sumName))
-		b.gets = b.b.Cursor()
+	err = s.commitChanges(func(tx *bbolt.Tx) error {
+		b := s.beginBatch(tx)
 		if err := f(b); err != nil {
 			return err
 		}
-		b.b.FillPercent = s.chooseFill(tx, b.added)
+		b.rows.FillPercent = s.chooseFill(tx, b.added)
 		s.size.Store(tx.Size())
-		if err := sum.Put(sumName, be.AppendUint64(nil, b.sum)); err != nil {
+		if err := tx.Bucket(sumName).Put(sumName, be.AppendUint64(nil, b.sum)); err != nil {
 			return err
 		}
 		err := s.reserveSpace(tx, free, b.added)
@@ -197,11 +169,41 @@ func (s *Store) Write(f func(b Batch) error) error {
 		return err
 	})
 	if err == nil {
-		s.seenSum, s.missed = b.seenSum, 0
+		s.missed = 0
 	} else if reserved && IsFull(err) {
 		s.missed = s.needs
 	}
 	return err
+}
+
+// beginBatch checks the header and the root page that bbolt has chosen for a new transaction.
+func (s *Store) beginBatch(tx *bbolt.Tx) *boltBatch {
+	if uint64(tx.ID()) != s.sums.tx+1 {
+		s.panicDamaged()
+	}
+	old := s.newView(tx)
+	old.loadPage(s.sums.root)
+	return &boltBatch{rows: tx.Bucket(bucketName), old: old, sum: old.storedSum()}
+}
+
+// commitChanges runs change in a transaction, commits it, and publishes the commit. DB.Update would
+// answer a panic by reading all pages, the damaged one included.
+func (s *Store) commitChanges(change func(tx *bbolt.Tx) error) error {
+	tx, err := s.db.Begin(true)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback() // does nothing after Commit
+	id := uint64(tx.ID())
+	damage := CatchDamage(func() {
+		if err = change(tx); err == nil {
+			err = tx.Commit()
+		}
+		if err == nil {
+			err = s.publishCommit(id)
+		}
+	})
+	return cmp.Or(damage, err)
 }
 
 // chooseFill returns the fill for a transaction that has all its changes.
@@ -211,116 +213,6 @@ func (s *Store) chooseFill(tx *bbolt.Tx, added int) float64 {
 		return scatteredFill
 	}
 	return fill
-}
-
-type boltView struct {
-	tx   *bbolt.Tx
-	b    *bbolt.Bucket
-	gets *bbolt.Cursor
-}
-
-func (v *boltView) Get(key []byte) []byte { return getWithCursor(v.gets, key) }
-
-// getWithCursor is Bucket.Get without a new cursor for each row.
-func getWithCursor(c *bbolt.Cursor, key []byte) []byte {
-	if k, val := c.Seek(key); bytes.Equal(k, key) {
-		return val
-	}
-	return nil
-}
-
-func (v *boltView) Release() { _ = v.tx.Rollback() } // fails only if called twice
-
-func (v *boltView) Seek(key []byte) Cursor {
-	c := &boltCursor{c: v.b.Cursor(), whole: key == nil}
-	if c.key, c.val = c.c.Seek(key); c.key != nil {
-		if bytes.Compare(c.key, key) < 0 {
-			panic(ErrDamaged)
-		}
-		c.ahead.beginScan(c.key)
-	}
-	c.addRowToSum()
-	return c
-}
-
-type boltCursor struct {
-	c        *bbolt.Cursor
-	key, val []byte
-	ahead    readAhead
-	whole    bool   // the cursor has passed all rows before its own
-	sum      uint64 // of those and its own, if whole
-}
-
-// addRowToSum adds the cursor's row to its sum. Behind the last row, it checks the sum.
-func (c *boltCursor) addRowToSum() {
-	switch {
-	case !c.whole:
-	case c.key != nil:
-		c.sum += RowSum(c.key, c.val)
-	case c.sum != be.Uint64(c.c.Bucket().Tx().Bucket(sumName).Get(sumName)):
-		panic(ErrDamaged)
-	}
-}
-
-func (c *boltCursor) Row() (key, val []byte) { return c.key, c.val }
-
-func (c *boltCursor) Next() {
-	previous := c.key
-	if c.key, c.val = c.c.Next(); c.key != nil {
-		c.ahead.noteRowAndPrefetch(c.key)
-		if bytes.Compare(c.key, previous) <= 0 {
-			panic(ErrDamaged)
-		}
-	}
-	c.addRowToSum()
-}
-
-func (c *boltCursor) Prev() {
-	c.whole = false
-	if c.key == nil {
-		c.key, c.val = c.c.Last()
-		return
-	}
-	c.key, c.val = c.c.Prev()
-}
-
-type boltBatch struct {
-	b       *bbolt.Bucket
-	gets    *bbolt.Cursor
-	sum     uint64 // see check.go
-	seen    []byte // see Store
-	seenSum uint64
-	added   int // bytes of the rows that were put
-}
-
-func (b *boltBatch) Put(key, val []byte) error {
-	b.added += len(key) + len(val) + pageElement
-	b.subtractOldRow(key)
-	b.addToSums(key, RowSum(key, val))
-	return b.b.Put(key, val)
-}
-
-func (b *boltBatch) Delete(key []byte) error {
-	if !b.subtractOldRow(key) { // many rows come and go between two transactions
-		return nil
-	}
-	return b.b.Delete(key)
-}
-
-// subtractOldRow subtracts a key's current row from the sums, and reports whether there is one.
-func (b *boltBatch) subtractOldRow(key []byte) (found bool) {
-	val := getWithCursor(b.gets, key)
-	if val != nil {
-		b.addToSums(key, -RowSum(key, val))
-	}
-	return val != nil
-}
-
-func (b *boltBatch) addToSums(key []byte, sum uint64) {
-	b.sum += sum
-	if bytes.Compare(key, b.seen) < 0 {
-		b.seenSum += sum
-	}
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
