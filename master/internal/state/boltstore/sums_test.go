@@ -361,6 +361,19 @@ func TestUnreadablePage(t *testing.T) {
 	}
 }
 
+// TestViewBelowDamagedHeader damages the newer header. bbolt then opens the previous transaction,
+// which would not keep the view's pages from being reused.
+func TestViewBelowDamagedHeader(t *testing.T) {
+	m := newModelStore(t, 13)
+	for range 5 { // the file stops growing
+		must(t, m.Write(func(Batch) error { return nil }))
+	}
+	m.flipBit(int64(m.sums.tx%2)*smallPage+40, 0)
+	if err := m.checkRows(); !errors.Is(err, ErrDamaged) {
+		t.Errorf("a view ends with %v", err)
+	}
+}
+
 // TestPrefetchBelowDamagedBranch must not crash, and must report the damage.
 func TestPrefetchBelowDamagedBranch(t *testing.T) {
 	m := newModelStore(t, 9)
@@ -425,6 +438,20 @@ func TestLoweredBranchKey(t *testing.T) {
 	key := readPage(page).key(1)
 	copy(key, m.keys[slices.IndexFunc(m.keys, func(k []byte) bool { return bytes.Equal(k, key) })-1])
 	_, err := m.file.WriteAt(page, top)
+	must(t, err)
+	if _, err := readTree(m.file, nil); lcfs.KindOf(err) != lcfs.Corrupt {
+		t.Errorf("the full check ends with %v", err)
+	}
+}
+
+// TestLostOverflowPage lowers a leaf's count of overflow pages. Its rows are still in the file, but
+// their last page would count as free.
+func TestLostOverflowPage(t *testing.T) {
+	m, last := newModelStore(t, 12), []byte("last")
+	must(t, m.Write(func(b Batch) error { return b.Put(last, make([]byte, 3*smallPage)) }))
+	leaf := int64(m.findPath(last)[3]) * smallPage
+	more := readPage(m.readPageAt(leaf)).more
+	_, err := m.file.WriteAt(native.AppendUint32(nil, uint32(more-1)), leaf+12)
 	must(t, err)
 	if _, err := readTree(m.file, nil); lcfs.KindOf(err) != lcfs.Corrupt {
 		t.Errorf("the full check ends with %v", err)
