@@ -303,19 +303,19 @@ func TestCommandMeetsDamage(t *testing.T) {
 	mustSucceed(t, w.m.Close())
 	m, fatal := openStoppable(t, dir)
 	applied := m.AppliedIndex()
-	flipPadding := func(b []byte) {
-		for end := 3 * os.Getpagesize(); end <= int(m.store.Size()); end += os.Getpagesize() {
-			b[end-1] ^= 1
+	flipInEachPage := func(b []byte) {
+		for at := 2 * os.Getpagesize(); at < int(m.store.Size()); at += os.Getpagesize() {
+			b[at] ^= 1
 		}
 	}
-	modifyFileInPlace(t, filepath.Join(dir, fileName), flipPadding)
+	modifyFileInPlace(t, filepath.Join(dir, fileName), flipInEachPage)
 	data, err := Encode(1, &EndSession{})
 	mustSucceed(t, err)
 	apply := func() { m.Apply([]consensus.Entry{{Index: applied + 1, Data: data}}) }
 	if !endsGoroutine(apply) || lcfs.KindOf(<-fatal) != lcfs.Corrupt {
 		t.Fatal("the command has trusted a damaged page")
 	}
-	modifyFileInPlace(t, filepath.Join(dir, fileName), flipPadding)
+	modifyFileInPlace(t, filepath.Join(dir, fileName), flipInEachPage)
 	if !endsGoroutine(apply) || m.AppliedIndex() != applied {
 		t.Error("a command is applied after the damage")
 	}

@@ -105,7 +105,7 @@ func (b *Builder) writePage(p *page, flags uint16) error {
 	b.out = append(b.out, make([]byte, from+pages*b.pageSize-len(b.out))...)
 	b.sums.byPage = append(b.sums.byPage, make([]uint32, int(b.next)+pages-len(b.sums.byPage))...)
 	if flags != pageFree {
-		b.sums.byPage[b.next] = sumPage(b.out[from:])
+		b.sums.byPage[b.next] = sumPage(readPage(b.out[from:]))
 	}
 	b.next += uint64(pages)
 	if len(b.out) < buildAhead {

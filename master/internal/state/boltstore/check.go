@@ -126,7 +126,7 @@ func (t *tree) recordBranch(p diskPage) {
 		markPageOnce(t.used, p.id()+more)
 	}
 	if !t.hasSavedSums {
-		t.sums[p.id()] = sumPage(p.b)
+		t.sums[p.id()] = sumPage(p)
 	}
 }
 
@@ -250,7 +250,7 @@ func (t *tree) scanLeaves() {
 				}
 				p = readWholePage(p.b, int(t.pageSize))
 				t.sumLeafRows(p, id, &sum, &firsts)
-				t.sums[id] = sumPage(p.b)
+				t.sums[id] = sumPage(p)
 			case id+1 == t.pages || isPageMarked(t.leaves, id+1) || isPageMarked(t.used, id+1):
 				continue // the leaf cannot have an overflow page
 			default:

@@ -171,7 +171,7 @@ func (t *tree) loadPage(id uint64, kind uint16) diskPage {
 	if p.more > 0 {
 		p.b = t.readPages(id, 1+p.more)
 	}
-	if t.hasSavedSums && sumPage(p.b) != t.sums[id] {
+	if t.hasSavedSums && sumPage(p) != t.sums[id] {
 		panic(fmt.Sprintf("page %d differs from its saved sum", id))
 	}
 	return p
@@ -230,13 +230,16 @@ func (p diskPage) val(i int) []byte {
 	return p.b[at:][:native.Uint32(p.element(i)[12:])]
 }
 
-// usedBytes returns the bytes of a leaf without the padding behind its last value.
+// usedBytes returns the bytes of a page without the padding behind its last key or value.
 func (p diskPage) usedBytes() int {
 	if p.count == 0 {
 		return pageHead
 	}
-	_, at := p.keyAndValueOffset(p.count - 1)
-	return at + len(p.val(p.count-1))
+	_, end := p.keyAndValueOffset(p.count - 1)
+	if p.flags == pageBranch {
+		return end
+	}
+	return end + len(p.val(p.count-1))
 }
 
 // findElement returns the child of a branch that covers key, or the first row of a leaf whose key

@@ -44,9 +44,9 @@ type pageSums struct {
 	byPage []uint32
 }
 
-// sumPage returns the checksum of a page with its overflow pages. It is never 0, so that 0 can
-// stand for no page.
-func sumPage(b []byte) uint32 { return max(1, crc32.Checksum(b, castagnoli)) }
+// sumPage returns the checksum of a page without its padding, which is often a third of it. The sum
+// is never 0, so that 0 can stand for no page.
+func sumPage(p diskPage) uint32 { return max(1, crc32.Checksum(p.b[:p.usedBytes()], castagnoli)) }
 
 // mappedFile reads pages from bbolt's mapping. It is valid while its transaction is open, and until
 // that transaction commits.
@@ -76,7 +76,7 @@ func (f *mappedFile) readAndSum(id uint64) (diskPage, uint32) {
 		}
 	}()
 	p := f.readUnchecked(id)
-	return p, sumPage(p.b)
+	return p, sumPage(p)
 }
 
 // readChecked returns a page, or panics with ErrDamaged.
