@@ -12,6 +12,23 @@ import (
 // patience is how long Room.Of waits for a disk.
 const patience = time.Second
 
+// Space is the room of a filesystem, in bytes.
+type Space struct {
+	Total int64 // includes the blocks that are reserved for root
+	Used  int64
+	Free  int64 // for an ordinary user
+}
+
+// SpaceOf returns the room that a statfs describes. Its blocks have f_frsize bytes; f_bsize is only
+// the best size of a write, and is 256 times as much with virtiofs.
+func SpaceOf(st unix.Statfs_t) Space {
+	unit := int64(st.Frsize)
+	return Space{Total: int64(st.Blocks) * unit, Used: int64(st.Blocks-st.Bfree) * unit, Free: int64(st.Bavail) * unit}
+}
+
+// Capacity returns the bytes that are used or free.
+func (s Space) Capacity() int64 { return s.Used + s.Free }
+
 // Room reports the free space of a filesystem, and never waits long for a filesystem that hangs.
 // The zero value is ready.
 type Room struct {

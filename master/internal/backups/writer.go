@@ -145,8 +145,8 @@ func (w *Writer) write(ctx context.Context, now time.Time) error {
 
 // lacksRoom reports whether the disk has no more than the room that backups leave free.
 func (w *Writer) lacksRoom() bool {
-	st := w.room.Of(w.dir())
-	return st.Bavail*uint64(st.Bsize) < min(st.Blocks*uint64(st.Bsize)/10, mostReserve)
+	space := disk.SpaceOf(w.room.Of(w.dir()))
+	return space.Free < min(space.Total/10, mostReserve)
 }
 
 // spaceCheckedFile is a file whose writes fail once the disk runs low, or ctx has ended.

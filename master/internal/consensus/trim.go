@@ -46,7 +46,7 @@ func (n *Node) SegmentSize() int64 { return n.cfg.SegmentSize }
 
 func (t *trimmer) freeBytes() (free int64, known bool) {
 	st := t.disk.Of(t.n.cfg.Dir)
-	return int64(st.Bavail) * st.Bsize, st.Blocks > 0
+	return disk.SpaceOf(st).Free, st.Blocks > 0
 }
 
 // isShort reports whether the disk could soon lack the room for a segment or a snapshot.

@@ -13,6 +13,7 @@ import (
 	"lcfs/internal/version"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -77,8 +78,8 @@ func (m *Master) probeMaster(ctx context.Context, other *status.Master) {
 }
 
 func (m *Master) diskSpace() status.Disk {
-	st := m.room.Of(m.Dir.Path)
-	return status.Disk{Free: st.Bavail * uint64(st.Bsize), Size: (st.Blocks - st.Bfree + st.Bavail) * uint64(st.Bsize)}
+	space := disk.SpaceOf(m.room.Of(m.Dir.Path))
+	return status.Disk{Free: uint64(space.Free), Size: uint64(space.Capacity())}
 }
 
 // DiskUse describes a master's disk, in bytes.

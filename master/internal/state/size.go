@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"lcfs/master/internal/consensus"
+	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
 
@@ -51,7 +52,7 @@ func (m *Machine) FileSize() int64 {
 func (m *Machine) measureDisk() {
 	most := int64(math.MaxInt64)
 	if st := m.disk.Of(m.cfg.Dir); st.Blocks > 0 {
-		most = int64(st.Bavail)*st.Bsize + m.FileSize()
+		most = disk.SpaceOf(st).Free + m.FileSize()
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lcfs/cmd/lcfs/internal/treecopy"
+	"lcfs/pkg/disk"
 )
 
 // node is the service that publishes volumes on this machine. Its state is the kernel's mount
@@ -342,9 +343,9 @@ func (n *node) NodeGetVolumeStats(_ context.Context,
 	if err := unix.Statfs(t.path, &st); err != nil {
 		return nil, pathError("statfs", t.path, err)
 	}
+	space := disk.SpaceOf(st)
 	return &spec.NodeGetVolumeStatsResponse{Usage: []*spec.VolumeUsage{
-		{Unit: spec.VolumeUsage_BYTES, Total: blocksToBytes(&st, st.Blocks), Available: blocksToBytes(&st, st.Bavail),
-			Used: blocksToBytes(&st, st.Blocks-st.Bfree)},
+		{Unit: spec.VolumeUsage_BYTES, Total: space.Total, Available: space.Free, Used: space.Used},
 		{Unit: spec.VolumeUsage_INODES, Total: int64(st.Files), Available: int64(st.Ffree),
 			Used: int64(st.Files - st.Ffree)},
 	}}, nil

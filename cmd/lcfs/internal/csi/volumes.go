@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lcfs/fs"
+	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
 
@@ -204,7 +205,5 @@ func (c *controller) GetCapacity(_ context.Context, r *spec.GetCapacityRequest) 
 	defer d.Close()
 	var st unix.Statfs_t
 	err = pathError("statfs", d.Path, unix.Fstatfs(d.Fd(), &st))
-	return &spec.GetCapacityResponse{AvailableCapacity: blocksToBytes(&st, st.Bavail)}, err
+	return &spec.GetCapacityResponse{AvailableCapacity: disk.SpaceOf(st).Free}, err
 }
-
-func blocksToBytes(st *unix.Statfs_t, blocks uint64) int64 { return int64(blocks * uint64(st.Frsize)) }

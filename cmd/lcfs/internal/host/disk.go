@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
 
@@ -60,11 +61,11 @@ func CheckDisk(dir string) (Disk, error) {
 			"choose a directory on a disk that can be written")
 	}
 	var file unix.Stat_t
-	var disk unix.Statfs_t
-	if err := errors.Join(unix.Stat(real, &file), unix.Statfs(real, &disk)); err != nil {
+	var st unix.Statfs_t
+	if err := errors.Join(unix.Stat(real, &file), unix.Statfs(real, &st)); err != nil {
 		return Disk{}, err
 	}
-	return Disk{Device: file.Dev, Free: disk.Bavail * uint64(disk.Bsize), InRAM: disk.Type == unix.TMPFS_MAGIC}, nil
+	return Disk{Device: file.Dev, Free: uint64(disk.SpaceOf(st).Free), InRAM: st.Type == unix.TMPFS_MAGIC}, nil
 }
 
 // checkSearchable refuses a directory through which User cannot pass.

@@ -47,7 +47,7 @@ func (l *Store) LacksRoom() bool {
 		return r.short
 	}
 	st := r.disk.Of(l.cfg.Dir)
-	left := int64(st.Bavail)*st.Bsize - leastRoom
+	left := disk.SpaceOf(st).Free - leastRoom
 	r.tight = st.Blocks > 0 && left < maxFillRate && l.isCopyOnWrite()
 	r.short = r.tight && left < 0
 	r.until = now.Add(RoomPause)

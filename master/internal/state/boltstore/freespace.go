@@ -35,7 +35,7 @@ func (s *Store) reserveSpace(tx *bbolt.Tx, free, added int) error {
 	s.needs = max(int64(pages)*int64(s.page), 2*s.missed)
 	if disk.Copies(s.file, 0, tx.Size()) {
 		var st unix.Statfs_t
-		if err := unix.Fstatfs(int(s.file.Fd()), &st); err == nil && int64(st.Bavail)*st.Bsize < s.needs {
+		if err := unix.Fstatfs(int(s.file.Fd()), &st); err == nil && disk.SpaceOf(st).Free < s.needs {
 			return &fs.PathError{Op: "write", Path: s.file.Name(), Err: unix.ENOSPC}
 		}
 	}
