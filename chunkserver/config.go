@@ -2,14 +2,9 @@ package chunkserver
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"log/slog"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"lcfs/chunkserver/internal/store"
@@ -24,10 +19,14 @@ import (
 type Config struct {
 	ID    lcfs.ServerID // only for joining; "" = the masters choose one
 	Seat  [16]byte      // only for joining: see pki.Token
-	Disks []string      // directories; the first one also holds the identity
+	Disks []string      // directories, in any order
 	// FastDisks names the SSDs among Disks. They take the new chunks, which move on as they fill.
 	FastDisks []string
-	Listen    string // HOST:PORT of the data plane; port 0 takes a free one
+	// DiskWait is how long a start waits for a disk that is missing.
+	DiskWait time.Duration
+	// CheckMounted, if not nil, refuses an empty directory whose disk is known to be away.
+	CheckMounted func(dir string) error
+	Listen       string // HOST:PORT of the data plane; port 0 takes a free one
 	// Advertise is the HOST:PORT that peers use, if it differs from Listen. Without a port, the
 	// port of Listen is used.
 	Advertise   string
@@ -56,7 +55,7 @@ type Config struct {
 func Default() Config {
 	return Config{
 		Listen: ":9410", Gossip: ":9411", HTTP: "127.0.0.1:9412",
-		MemoryLimit: 64 << 20, Connections: 4096, Log: slog.Default(),
+		MemoryLimit: 64 << 20, Connections: 4096, DiskWait: 2 * time.Minute, Log: slog.Default(),
 		ReadBack: time.Hour, ScrubPeriod: 14 * 24 * time.Hour, ScrubRate: 32 << 20,
 	}
 }
@@ -71,6 +70,9 @@ func (c *Config) Validate() error {
 		if !slices.Contains(c.Disks, dir) {
 			return lcfs.Errorf(op, lcfs.Invalid, "the fast disk %s is none of the disks", dir)
 		}
+	}
+	if c.DiskWait < 0 {
+		return lcfs.Errorf(op, lcfs.Invalid, "the wait for a disk is %v: want 0 or more", c.DiskWait)
 	}
 	if c.ID != "" && !c.ID.Valid() {
 		return lcfs.Errorf(op, lcfs.Invalid, "id %q: want 1 to 63 of a-z, 0-9 and '-'", c.ID)
@@ -92,28 +94,8 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// Exists reports whether disk belongs to a chunkserver. The leftovers of an interrupted Join do not
-// count, so Join can be repeated.
-func Exists(disk string) bool {
-	_, err := os.Stat(filepath.Join(disk, store.VersionFile))
-	return err == nil
-}
-
-// RanAs reports whether the last chunkserver on these disks ran as this user and could read every
-// file that it tried. If so, all files belong to the user.
-func RanAs(disks []string, uid int) bool {
-	return len(disks) > 0 && store.RanAs(disks, uid)
-}
-
-// Ended reports whether disk holds a chunkserver's identity with an expired certificate. That
-// server must Join again, and keeps its replicas.
-func Ended(disk string) bool {
-	identity, err := pki.Load(disk)
-	return err == nil && identity.Usable(time.Now()) != nil
-}
-
 // Join makes this machine a chunkserver of the cluster that issued the token: it enrols, and writes
-// the identity to the first disk. Join changes nothing if the masters refuse the token, or if a
+// the identity to each disk. Join changes nothing if the masters refuse the token, or if a
 // disk belongs to another cluster, holds other files or has a newer format (kinds Exist,
 // VersionMismatch).
 func Join(ctx context.Context, c Config, token string) error {
@@ -125,12 +107,17 @@ func Join(ctx context.Context, c Config, token string) error {
 		return err
 	}
 	t.Seat = c.Seat
-	if Exists(c.Disks[0]) && Ended(c.Disks[0]) {
-		return replaceExpiredCertificate(ctx, c, t)
+	home := FindIdentityDisk(c.Disks)
+	if Exists(home) && Ended(home) {
+		return replaceExpiredCertificate(ctx, c, t, home)
+	}
+	owner := store.Owner{CID: t.CID, Server: c.ID}
+	if old, err := pki.Load(home); err == nil && c.ID == "" {
+		owner.Server = lcfs.ServerID(old.ID)
 	}
 	var undos []func()
 	for _, dir := range c.Disks {
-		fresh, err := store.Check(dir, store.Owner{CID: t.CID, Server: c.ID})
+		fresh, err := store.Check(dir, owner)
 		if err == nil && !fresh {
 			err = lcfs.Errorf("join", lcfs.Exist, "%s is a chunkserver already: start it without a token", dir)
 		}
@@ -154,70 +141,53 @@ func Join(ctx context.Context, c Config, token string) error {
 }
 
 // replaceExpiredCertificate gets a new certificate for a chunkserver whose certificate has expired.
-func replaceExpiredCertificate(ctx context.Context, c Config, t pki.Token) error {
-	old, err := pki.Load(c.Disks[0])
+// One disk with the new certificate is enough, because the next start copies it to the others.
+func replaceExpiredCertificate(ctx context.Context, c Config, t pki.Token, home string) error {
+	old, err := pki.Load(home)
 	if err != nil {
 		return err
 	}
-	if old.CID != t.CID || c.ID != "" && string(c.ID) != old.ID {
-		return lcfs.Errorf("join", lcfs.Exist, "%s belongs to %s of cluster %s", c.Disks[0], old.ID, old.CID)
+	hasOtherName := c.ID != "" && string(c.ID) != old.ID
+	if old.CID != t.CID || hasOtherName {
+		return lcfs.Errorf("join", lcfs.Exist, "%s belongs to %s of cluster %s", home, old.ID, old.CID)
 	}
 	identity, reply, err := c.Network.Rejoin(ctx, t, old)
 	if err != nil {
 		return err
 	}
-	return Setup(c, identity, reply.Masters)
+	isSaved := false
+	for _, dir := range c.Disks {
+		if Exists(dir) && hasIdentityOf(dir, ownerOf(old)) {
+			err = saveIdentity(dir, identity, reply.Masters)
+			isSaved = isSaved || err == nil
+		}
+	}
+	if isSaved {
+		return nil
+	}
+	return err
 }
 
 // Setup prepares the disks for Run, for a chunkserver that got its identity without Join. Disks
-// that are already set up stay as they are.
+// that are already set up keep their replicas.
 func Setup(c Config, identity *pki.Identity, masters []string) error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	o := store.Owner{CID: identity.CID, Server: lcfs.ServerID(identity.ID)}
 	for _, dir := range c.Disks {
-		if _, err := store.Check(dir, o); err != nil {
+		if _, err := store.Check(dir, ownerOf(identity)); err != nil {
 			return err
 		}
 	}
-	if err := disk.MkdirAll(c.Disks[0]); err != nil {
-		return lcfs.E("set up disk", lcfs.KindOf(err), err)
-	}
-	if err := identity.Save(c.Disks[0]); err != nil {
-		return err
-	}
-	if err := saveMasters(c.Disks[0], masters); err != nil {
-		return err
+	for _, dir := range c.Disks {
+		if err := saveIdentity(dir, identity, masters); err != nil {
+			return err
+		}
 	}
 	for _, dir := range c.Disks {
-		if err := store.Format(dir, o); err != nil {
+		if err := store.Format(dir, ownerOf(identity)); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-const mastersFile = "masters" // one address on each line
-
-func saveMasters(dir string, masters []string) error {
-	path := filepath.Join(dir, mastersFile)
-	text := strings.Join(masters, "\n") + "\n"
-	if old, err := os.ReadFile(path); err == nil && string(old) == text {
-		return nil
-	}
-	if err := disk.Replace(path, []byte(text)); err != nil {
-		return lcfs.E("write masters", lcfs.KindOf(err), err)
-	}
-	return nil
-}
-
-// KnownMasters returns the addresses of the masters, as the chunkserver whose first disk is dir has
-// last heard them.
-func KnownMasters(dir string) ([]string, error) {
-	b, err := os.ReadFile(filepath.Join(dir, mastersFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, lcfs.E("read masters", lcfs.KindOf(err), err)
-	}
-	return strings.Fields(string(b)), nil
 }

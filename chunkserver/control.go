@@ -84,7 +84,7 @@ func (s *Server) noteMasters(addrs []string) {
 	if len(addrs) == 0 {
 		return
 	}
-	if err := saveMasters(s.cfg.Disks[0], addrs); err != nil {
+	if err := s.store.SaveNote(mastersFile, formatMasters(addrs)); err != nil {
 		s.log.Warn("cannot note the masters", "err", err)
 	}
 }
@@ -175,6 +175,20 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	}
 }
 
+// comparePositions orders two stored positions of the masters' log. A position that cannot be
+// parsed comes first.
+func comparePositions(a, b []byte) int {
+	parse := func(stored []byte) *wire.LogPosition {
+		p := &wire.LogPosition{}
+		if proto.Unmarshal(stored, p) != nil {
+			return &wire.LogPosition{}
+		}
+		return p
+	}
+	first, second := parse(a), parse(b)
+	return cmp.Or(cmp.Compare(first.Incarnation, second.Incarnation), cmp.Compare(first.Index, second.Index))
+}
+
 func (s *Server) setClock(now int64) {
 	if now > 0 {
 		s.clock.Store(now - time.Now().UnixNano())
@@ -214,13 +228,13 @@ func (c *controlStream) usage() *wire.Usage {
 	out := &wire.Usage{Capacity: uint64(u.Capacity), Used: uint64(u.Used), Free: uint64(u.Free),
 		Chunks:      uint64(u.Chunks),
 		FailedDisks: uint32(len(u.Sick)), Disks: uint32(len(u.Disks)), Resting: uint64(u.Resting),
-		Unreached: c.s.prober.Unreached()}
+		Unreached: c.s.prober.Unreached(), Quarantined: uint64(u.Quarantined)}
 	dir, age := c.s.findOverdueDisk()
 	out.OverdueDisk, out.OverdueSeconds = dir, uint64(age/time.Second)
 	out.FastCapacity, out.FastUsed = uint64(u.FastCapacity), uint64(u.FastUsed)
 	out.FastSeconds = uint64(u.FastReach / time.Second)
 	for _, d := range u.Sick {
-		out.Sick = append(out.Sick, &wire.SickDisk{Dir: d.Dir, Why: d.Why, Failed: d.Failed})
+		out.Sick = append(out.Sick, &wire.SickDisk{Dir: d.Dir, Why: d.Why, Failed: d.Failed, Missing: d.Missing})
 	}
 	return out
 }

@@ -28,7 +28,8 @@ type duplicateGuard struct {
 // identity.
 func (r *duplicateGuard) yieldToDuplicate(ctx context.Context, c *controlStream, ended error) {
 	const advice = "another server with this identity is running, 'lcfs status' shows where; " +
-		"one of them is a copy: stop it and empty its disk"
+		"one of them is a copy, or has some of the other's disks: see 'A server runs twice' in " +
+		"docs/reference/repair.md"
 	s, rest := r.s, r.detector.pauseAfterStream(c, ended)
 	switch {
 	case c.refused:

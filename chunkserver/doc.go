@@ -16,6 +16,26 @@
 // copy_shards.go); the server's own earlier replica is the first source. Reads name offsets in the
 // chunk, whatever the replica is; only parity has a request of its own.
 //
+// # Disks
+//
+// A server starts with any of its disks, in any order. Each disk has the server's identity and the
+// masters' addresses; the newest certificate counts (identity.go). A server of 0.5 has them only on
+// its first disk, and each start copies them to the others. A start treats each directory as
+// follows (disks.go):
+//
+//   - An empty directory is a new disk if it is a mount point. So is one on a filesystem that is
+//     neither the system's nor another disk's, and holds no disk's mount point (disks_mounts.go).
+//   - Any other directory without the server's data may be a bare mount point. The server waits for
+//     Config.DiskWait, and then reports the disk as missing. It writes nothing there.
+//   - A disk that cannot be read, or whose VERSION or id is damaged, has failed.
+//   - A disk of another server, of a newer format, in use, or closed to this user stops the start.
+//
+// Two machines may each have some disks of one server. They are duplicates, like a copied
+// directory, and the leader gives keys to only one of them (control_duplicate.go). The masters
+// refuse a removed server by its name, whichever disk it starts from.
+//
+// # Goroutines
+//
 // The control stream (control.go) has one goroutine that receives, one that sends, and a few that
 // carry out orders. One goroutine scrubs each disk, and one checks doubtful replicas (scrub.go).
 // Run ends all goroutines, and closes the store last. At each heartbeat of the leader, the server

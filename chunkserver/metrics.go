@@ -75,15 +75,17 @@ var (
 	free        = newGaugeDesc("free_bytes", "Free space on disks that have not failed.")
 	failed      = newGaugeDesc("failed_disks",
 		"Disks that nothing new is written to, for a while or until they are repaired.")
-	diskSize = newGaugeDesc("disk_size_bytes", "Size of a disk, 0 if it cannot be read.", "disk")
-	diskFree = newGaugeDesc("disk_free_bytes", "Free space on a disk.", "disk")
-	diskSick = newGaugeDesc("disk_failed", "1 if nothing new is written to a disk, for a while or until it is repaired.",
+	diskSize       = newGaugeDesc("disk_size_bytes", "Size of a disk, 0 if it cannot be read.", "disk")
+	diskFree       = newGaugeDesc("disk_free_bytes", "Free space on a disk.", "disk")
+	diskQuarantine = newGaugeDesc("disk_quarantine_bytes", "Bytes in the folder quarantine of a disk.", "disk")
+	diskSick       = newGaugeDesc("disk_failed", "1 if nothing new is written to a disk, for a while or until it is repaired.",
 		"disk")
 )
 
 // Describe lists all metrics.
 func (m *usageMetrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{damaged, connections, chunks, free, failed, diskSize, diskFree, diskSick} {
+	for _, d := range []*prometheus.Desc{damaged, connections, chunks, free, failed, diskSize, diskFree, diskSick,
+		diskQuarantine} {
 		ch <- d
 	}
 }
@@ -106,6 +108,7 @@ func (m *usageMetrics) Collect(ch chan<- prometheus.Metric) {
 		}
 		show(diskSize, float64(d.Capacity), toLabelValue(d.Dir))
 		show(diskFree, float64(d.Free), toLabelValue(d.Dir))
+		show(diskQuarantine, float64(d.Quarantined), toLabelValue(d.Dir))
 		show(diskSick, sick, toLabelValue(d.Dir))
 	}
 }

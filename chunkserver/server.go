@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -66,7 +67,7 @@ type Server struct {
 }
 
 // Run serves until ctx ends, then returns nil. ready, if not nil, is called once, from another
-// goroutine, when the leader knows this server. Kinds: NotFound if the first disk has no identity
+// goroutine, when the leader knows this server. Kinds: NotFound if no disk has an identity
 // (Join first); Busy if another process runs on these disks; Exist, VersionMismatch, Corrupt;
 // Unauthenticated with pki.ErrEnded if the certificate has expired (Join again), or with ErrLeft
 // once this server has left the cluster.
@@ -74,22 +75,26 @@ func Run(ctx context.Context, c Config, ready func(*Server)) error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	identity, err := pki.Load(c.Disks[0])
+	if c.Log == nil {
+		c.Log = slog.New(slog.DiscardHandler)
+	}
+	identity, err := loadIdentity(c.Disks)
 	if err != nil {
 		return err
 	}
-	if identity.Role != lcfs.RoleChunkserver {
-		return lcfs.Errorf("start chunkserver", lcfs.Exist, "%s belongs to a %s", c.Disks[0], identity.Role)
+	unusable, err := c.awaitDisks(ctx, ownerOf(identity))
+	if ctx.Err() != nil {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if identity, err = loadIdentity(c.Disks); err != nil { // a late disk may have a newer certificate
+		return err
 	}
 	if err := identity.Usable(time.Now()); err != nil {
 		return err
 	}
-	if len(c.Masters) == 0 {
-		if c.Masters, err = KnownMasters(c.Disks[0]); err != nil {
-			return err
-		}
-	}
-	s, err := startServer(c, identity)
+	s, err := startServer(c, identity, unusable)
 	if err != nil {
 		return err
 	}
@@ -104,7 +109,7 @@ func Run(ctx context.Context, c Config, ready func(*Server)) error {
 		defer stop()
 	}
 	s.running.Go(func() { s.scrub(ctx) })
-	s.running.Go(func() { c.Network.KeepRenewed(ctx, identity, c.Disks[0], s.masters.Addrs, s.log) })
+	s.running.Go(func() { c.Network.KeepRenewedWith(ctx, identity, identityOnDisks{s.store}, s.masters.Addrs, s.log) })
 	s.log.Info("chunkserver started", "server", s.id, "addr", s.Addr(), "boot", s.store.Boot())
 	if ready != nil {
 		s.running.Go(func() {
@@ -118,18 +123,29 @@ func Run(ctx context.Context, c Config, ready func(*Server)) error {
 	return s.runControlLoop(ctx)
 }
 
-// startServer opens the store and the data port.
-func startServer(c Config, identity *pki.Identity) (*Server, error) {
+// startServer opens the store and the data port, and gives each disk the identity.
+func startServer(c Config, identity *pki.Identity, unusable map[string]store.Sick) (*Server, error) {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	id := lcfs.ServerID(identity.ID)
 	st, err := store.Open(store.Config{
-		Owner: store.Owner{CID: identity.CID, Server: id}, Disks: c.Disks, Log: c.Log, Fault: c.Fault,
-		FastDisks: c.FastDisks, Patience: c.Patience,
+		Owner: ownerOf(identity), Disks: c.Disks, Unusable: unusable, Log: c.Log, Fault: c.Fault,
+		FastDisks: c.FastDisks, Patience: c.Patience, ComparePositions: comparePositions,
 	})
 	if err != nil {
 		return nil, err
+	}
+	isUnusable := func(dir string) bool { return unusable[dir].Failed }
+	known := gatherMasters(slices.DeleteFunc(slices.Clone(c.Disks), isUnusable))
+	if len(c.Masters) == 0 {
+		c.Masters = known
+	}
+	// The identity comes last: a disk with the identity alone could not find the masters.
+	err = errors.Join(st.SaveNote(mastersFile, formatMasters(known)),
+		st.SaveNote(mountsFile, formatMountPoints(c.Disks, unusable)), identityOnDisks{st}.Save(identity))
+	if err != nil {
+		c.Log.Warn("cannot give the disks the server's identity", "err", err)
 	}
 	l, err := c.Network.Listen(c.Listen)
 	if err != nil {

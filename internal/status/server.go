@@ -85,6 +85,7 @@ type Chunkserver struct {
 	Duplicate   *Duplicate    `json:"duplicate,omitempty"`
 	Fast        *FastDisks    `json:"fast_disks,omitempty"`
 	Overdue     *OverdueScrub `json:"overdue_scrub,omitempty"`
+	Quarantined uint64        `json:"quarantined,omitempty"` // bytes of Used that are in quarantine
 	Build
 	Certificate
 
@@ -115,9 +116,10 @@ type OverdueScrub struct {
 
 // SickDisk is a disk of a chunkserver that takes no new data.
 type SickDisk struct {
-	Dir    string `json:"dir"`
-	Failed bool   `json:"failed"` // the disk stays out until the operator repairs it
-	Why    string `json:"why"`
+	Dir     string `json:"dir"`
+	Failed  bool   `json:"failed"`            // the disk stays out until the operator repairs it
+	Missing bool   `json:"missing,omitempty"` // Failed, because the server has started without the disk
+	Why     string `json:"why"`
 }
 
 // Certificate is the last certificate that a server or mount has shown to the leader. The zero

@@ -20,9 +20,26 @@ func RenewEvery(life time.Duration) time.Duration { return min(time.Minute, life
 // are unreachable, or run an older release that renews nothing.
 func (n Network) KeepRenewed(ctx context.Context, id *pki.Identity, dir string, masters func() []string,
 	log *slog.Logger) {
+	n.KeepRenewedWith(ctx, id, identityDir(dir), masters, log)
+}
+
+// IdentityKeeper stores an identity for the next start.
+type IdentityKeeper interface {
+	Load() (*pki.Identity, error)
+	Save(*pki.Identity) error
+}
+
+type identityDir string
+
+func (dir identityDir) Load() (*pki.Identity, error) { return pki.Load(string(dir)) }
+func (dir identityDir) Save(id *pki.Identity) error  { return id.Save(string(dir)) }
+
+// KeepRenewedWith is KeepRenewed for an identity that does not lie in a single directory.
+func (n Network) KeepRenewedWith(ctx context.Context, id *pki.Identity, keeper IdentityKeeper,
+	masters func() []string, log *slog.Logger) {
 	said := ""
 	for ctx.Err() == nil {
-		if kept, err := pki.Load(dir); err == nil && kept.Cert.Leaf.NotAfter.After(id.Current().Cert.Leaf.NotAfter) {
+		if kept, err := keeper.Load(); err == nil && kept.Cert.Leaf.NotAfter.After(id.Current().Cert.Leaf.NotAfter) {
 			// Another process of this machine has renewed the certificate. If Adopt refuses that
 			// one, this process gets its own.
 			_ = id.Adopt(kept, time.Now())
@@ -30,14 +47,15 @@ func (n Network) KeepRenewed(ctx context.Context, id *pki.Identity, dir string, 
 		next, err := n.fetchRenewedIdentity(ctx, id, masters())
 		if err == nil && next != nil {
 			if err = id.Adopt(next, time.Now()); err == nil {
-				err = next.Save(dir) // if this fails, the next start uses the old certificate
+				err = keeper.Save(next) // if this fails, the next start uses the old certificate
 			}
 			if err == nil {
 				log.Info("certificate renewed", "until", next.Cert.Leaf.NotAfter)
 				continue // show the new certificate to the masters at once
 			}
 		}
-		if err != nil && lcfs.KindOf(err) != lcfs.Unavailable && err.Error() != said && ctx.Err() == nil {
+		isRefused := err != nil && lcfs.KindOf(err) != lcfs.Unavailable
+		if isRefused && err.Error() != said && ctx.Err() == nil {
 			said = err.Error()
 			log.Warn("certificate not renewed", "until", id.Current().Cert.Leaf.NotAfter, "err", err)
 		}

@@ -8258,6 +8258,7 @@ type Usage struct {
 	FastCapacity   uint64                 `protobuf:"varint,12,opt,name=fast_capacity,json=fastCapacity,proto3" json:"fast_capacity,omitempty"`
 	FastUsed       uint64                 `protobuf:"varint,13,opt,name=fast_used,json=fastUsed,proto3" json:"fast_used,omitempty"`
 	FastSeconds    uint64                 `protobuf:"varint,14,opt,name=fast_seconds,json=fastSeconds,proto3" json:"fast_seconds,omitempty"` // of the fast disks; how far back they reach
+	Quarantined    uint64                 `protobuf:"varint,15,opt,name=quarantined,proto3" json:"quarantined,omitempty"`                    // bytes in the quarantine folders
 	Sick           []*SickDisk            `protobuf:"bytes,6,rep,name=sick,proto3" json:"sick,omitempty"`
 	Disks          uint32                 `protobuf:"varint,7,opt,name=disks,proto3" json:"disks,omitempty"`
 	Resting        uint64                 `protobuf:"varint,8,opt,name=resting,proto3" json:"resting,omitempty"`
@@ -8372,6 +8373,13 @@ func (x *Usage) GetFastSeconds() uint64 {
 	return 0
 }
 
+func (x *Usage) GetQuarantined() uint64 {
+	if x != nil {
+		return x.Quarantined
+	}
+	return 0
+}
+
 func (x *Usage) GetSick() []*SickDisk {
 	if x != nil {
 		return x.Sick
@@ -8397,7 +8405,8 @@ type SickDisk struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Dir           string                 `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
 	Why           string                 `protobuf:"bytes,2,opt,name=why,proto3" json:"why,omitempty"`
-	Failed        bool                   `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed        bool                   `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"` // failed: until an operator repairs it
+	Missing       bool                   `protobuf:"varint,4,opt,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8449,6 +8458,13 @@ func (x *SickDisk) GetWhy() string {
 func (x *SickDisk) GetFailed() bool {
 	if x != nil {
 		return x.Failed
+	}
+	return false
+}
+
+func (x *SickDisk) GetMissing() bool {
+	if x != nil {
+		return x.Missing
 	}
 	return false
 }
@@ -15242,7 +15258,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05state\x18\x05 \x01(\rR\x05state\x12\x12\n" +
 	"\x04root\x18\x06 \x01(\fR\x04root\x12\x14\n" +
 	"\x05shard\x18\a \x01(\rR\x05shard\x12!\n" +
-	"\x04code\x18\b \x01(\v2\r.lcfs.v1.CodeR\x04code\"\xac\x03\n" +
+	"\x04code\x18\b \x01(\v2\r.lcfs.v1.CodeR\x04code\"\xce\x03\n" +
 	"\x05Usage\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x12\n" +
@@ -15255,14 +15271,16 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x0foverdue_seconds\x18\v \x01(\x04R\x0eoverdueSeconds\x12#\n" +
 	"\rfast_capacity\x18\f \x01(\x04R\ffastCapacity\x12\x1b\n" +
 	"\tfast_used\x18\r \x01(\x04R\bfastUsed\x12!\n" +
-	"\ffast_seconds\x18\x0e \x01(\x04R\vfastSeconds\x12%\n" +
+	"\ffast_seconds\x18\x0e \x01(\x04R\vfastSeconds\x12 \n" +
+	"\vquarantined\x18\x0f \x01(\x04R\vquarantined\x12%\n" +
 	"\x04sick\x18\x06 \x03(\v2\x11.lcfs.v1.SickDiskR\x04sick\x12\x14\n" +
 	"\x05disks\x18\a \x01(\rR\x05disks\x12\x18\n" +
-	"\aresting\x18\b \x01(\x04R\aresting\"F\n" +
+	"\aresting\x18\b \x01(\x04R\aresting\"`\n" +
 	"\bSickDisk\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x16\n" +
-	"\x06failed\x18\x03 \x01(\bR\x06failed\"y\n" +
+	"\x06failed\x18\x03 \x01(\bR\x06failed\x12\x18\n" +
+	"\amissing\x18\x04 \x01(\bR\amissing\"y\n" +
 	"\tFinalized\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +

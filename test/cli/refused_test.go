@@ -46,8 +46,6 @@ func listRefusals(master, taken string) []refusal {
 			"start master: @/free has no master's data; if the data exists, mount its disk or give the right --data-dir; 'lcfs master --help' says how to create a new server, and what to do if the data is lost", 0},
 		{"chunkserver --disk @/free",
 			"start chunkserver: @/free has no chunkserver's data; if the data exists, mount its disk or give the right --disk; 'lcfs chunkserver --help' says how to create a new server, and what to do if the data is lost", 0},
-		{"chunkserver --listen 127.0.0.1:0 --gossip= --http= --disk @/stopped/chunkserver-1 --disk @/free",
-			"start chunkserver: @/free is empty, and no disk is mounted there; mount the disk, or an empty disk in its place; to start without it, take it out of the setting 'disk' or 'fast-disk'", 0},
 		{"chunkserver --listen 127.0.0.1:0 --gossip= --http= --disk @/third/data/chunkserver-1 --disk @/newer/chunkserver-1",
 			"run chunkserver: @/newer/chunkserver-1 belongs to lcfs://OTHER/chunkserver/chunkserver-1, not to lcfs://THIRD/chunkserver/chunkserver-1; a disk stays with its chunkserver: start that chunkserver with the disk, or name an empty directory", 0},
 		{"master --init --data-dir @/free/master --gossip= --http= --listen 127.0.0.1:" + taken,

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -33,6 +34,8 @@ const (
 	failedFile   = "failed"
 	foreignFile  = "foreign" // marks that some file here belongs to another user: see RanAs
 )
+
+var anyVersion = regexp.MustCompile(`^lcfs chunkserver \d+\n`)
 
 // Owner is the chunkserver to which a disk belongs, as the id file records.
 type Owner struct {
@@ -74,7 +77,7 @@ func Check(dir string, o Owner) (fresh bool, err error) {
 		return false, lcfs.E(op, lcfs.KindOf(err), err)
 	}
 	if string(version) != versionText && string(version) != shardVersion {
-		if strings.HasPrefix(string(version), "lcfs chunkserver ") {
+		if anyVersion.Match(version) {
 			return fail(lcfs.VersionMismatch, fmt.Sprintf("has format %q, this lcfs knows %q",
 				strings.TrimSpace(string(version)), strings.TrimSpace(shardVersion)))
 		}
@@ -124,7 +127,8 @@ func replaceFile(tmp, dir, name string, content []byte, at time.Time) error {
 // disk is one directory of a Store.
 type disk struct {
 	dir    string
-	lock   *os.File
+	lock   *os.File    // nil if the disk could not be opened
+	isAway atomic.Bool // dir is not this disk, so its room is that of another filesystem
 	failed atomic.Bool
 	why    atomic.Pointer[string] // the cause of the failure; set before failed
 	room   osdisk.Room
@@ -149,36 +153,46 @@ type disk struct {
 	sweeps      [maxSweeps]sweep
 	copyChecks  copyChecks
 
+	noting wait.Mutex        // held while a note is written
+	notes  map[string][]byte // the notes that this process has written here; guarded by noting
+
+	quarantined  atomic.Int64 // bytes in the folder quarantine
+	quarantining wait.Mutex   // held while a replica enters or leaves that folder
+
 	emptying        sync.Mutex  // held while the trash is emptied
 	making          sync.Mutex  // held until a new directory below chunks is durable
 	hasShardVersion atomic.Bool // this process has written shardVersion
 }
 
-// openDisk locks a formatted directory. If an empty disk is mounted at dir, openDisk formats it
-// first: such a disk replaces a failed one.
+// openDisk locks a formatted directory.
 func openDisk(dir string, o Owner) (*disk, error) {
 	const op = "open disk"
 	fresh, err := Check(dir, o)
 	if err != nil {
 		return nil, err
 	}
-	if fresh && !isMounted(dir) {
-		return nil, lcfs.Errorf(op, lcfs.NotFound, "%s is empty, and no disk is mounted there", dir)
-	}
 	if fresh {
-		if err := Format(dir, o); err != nil {
-			return nil, err
-		}
+		return nil, lcfs.Errorf(op, lcfs.NotFound, "%s is empty", dir)
 	}
 	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
+	isReadOnly := errors.Is(err, unix.EROFS)
+	if isReadOnly { // the disk has failed, but its replicas may be the last ones
+		lock, err = os.Open(filepath.Join(dir, "lock"))
+	}
+	if isReadOnly && err != nil {
+		return nil, lcfs.E(op, lcfs.IO, unix.EROFS)
+	} else if err != nil {
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
 	}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		lock.Close()
 		return nil, lcfs.Errorf(op, lcfs.Busy, "another process uses %s", dir)
 	}
-	d := &disk{dir: dir, lock: lock, checkNow: make(chan struct{}, 1)}
+	d := &disk{dir: dir, lock: lock, checkNow: make(chan struct{}, 1), notes: map[string][]byte{}}
+	if isReadOnly {
+		d.setFailed(unix.EROFS.Error())
+		return d, nil
+	}
 	for _, name := range folders { // fsck may have removed some
 		if err := os.Mkdir(d.path(name), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			_ = osdisk.Unlock(lock)
@@ -201,11 +215,6 @@ func openDisk(dir string, o Owner) (*disk, error) {
 func (d *disk) setFailed(why string) bool {
 	d.why.CompareAndSwap(nil, &why)
 	return !d.failed.Swap(true)
-}
-
-func isMounted(dir string) bool {
-	var here, above unix.Stat_t
-	return unix.Stat(dir, &here) == nil && unix.Stat(filepath.Join(dir, ".."), &above) == nil && here.Dev != above.Dev
 }
 
 func (d *disk) isHanging() bool { return d.late.Load() > 0 }
@@ -317,14 +326,17 @@ func (d *disk) checkIdentity() error {
 }
 
 // capacityAndFree returns the disk's capacity, without the blocks reserved for root, and its free
-// bytes. free is 0 if the disk is out of inodes or has failed.
+// bytes. free is 0 if the disk is out of inodes, and both are if it is away.
 func (d *disk) capacityAndFree() (capacity, free int64) {
-	st := d.room.Of(d.dir)
-	capacity, free = int64(st.Blocks-st.Bfree+st.Bavail)*st.Bsize, int64(st.Bavail)*st.Bsize
-	if st.Files > 0 && st.Ffree < spareFiles {
-		free = 0
+	if d.isAway.Load() && d.failed.Load() {
+		return 0, 0
 	}
-	return capacity, free
+	st := d.room.Of(d.dir)
+	space := osdisk.SpaceOf(st)
+	if st.Files > 0 && st.Ffree < spareFiles {
+		return space.Capacity(), 0
+	}
+	return space.Capacity(), space.Free
 }
 
 // isFull reports whether the disk has no room for another chunk.

@@ -79,24 +79,18 @@ func makeReadOnly(t *testing.T, dir string) {
 	check(t, unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""))
 }
 
-// TestNewDisk starts a server with an empty directory among its disks: one that is mounted there is
-// taken into use, another is refused, as its disk may just be missing.
-func TestNewDisk(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounting needs root")
+// TestStartOnReadOnlyDisk: the replicas of a disk that the kernel has made read-only stay readable.
+func TestStartOnReadOnlyDisk(t *testing.T) {
+	t.Parallel()
+	h := newStore(t)
+	c := h.writeChunks(1, 1)[0]
+	makeReadOnly(t, h.cfg.Disks[0])
+	h.restart()
+	c.checkStored(t, h.Store, 1<<20)
+	if u := h.Usage(); len(u.Sick) != 1 || u.Damaged != 1 {
+		t.Errorf("%d replicas need a repair, and the sick disks are %+v", u.Damaged, u.Sick)
 	}
-	first, second, owner := t.TempDir(), t.TempDir(), Owner{CID: lcfs.NewClusterID(), Server: "cs-1"}
-	check(t, Format(first, owner))
-	cfg := Config{Owner: owner, Disks: []string{first, second}}
-	if s, err := Open(cfg); err == nil {
-		s.Close()
-		t.Error("an empty directory was taken for a disk")
-	}
-	check(t, unix.Mount("none", second, "tmpfs", 0, ""))
-	defer func() { check(t, unix.Unmount(second, 0)) }()
-	s, err := Open(cfg)
-	check(t, err)
-	s.Close()
+	check(t, h.AcceptLeader(leaderOf(5)))
 }
 
 // TestStartBesideFailedDisk starts a store whose fast disk cannot even be locked.
@@ -105,9 +99,10 @@ func TestStartBesideFailedDisk(t *testing.T) {
 	h := newStore(t, t.TempDir(), t.TempDir())
 	h.Close()
 	h.Store, h.cfg.FastDisks = nil, h.cfg.Disks[1:]
+	check(t, os.Remove(h.cfg.Disks[1]+"/lock"))
 	makeReadOnly(t, h.cfg.Disks[1])
 	h.start()
-	if sick := h.Usage().Sick; len(sick) != 1 || sick[0] != (Sick{h.cfg.Disks[1], true, unix.EROFS.Error()}) {
+	if sick := h.Usage().Sick; len(sick) != 1 || sick[0] != (DescribeFailure(h.cfg.Disks[1], unix.EROFS)) {
 		t.Errorf("the sick disks are %+v", sick)
 	}
 	h.writeChunks(1, 1)[0].checkStored(t, h.Store, 1<<20)

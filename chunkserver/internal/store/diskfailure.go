@@ -147,9 +147,21 @@ func (t *failureStreak) failureWhileResting() error {
 
 // Sick describes a disk that gets no new replicas.
 type Sick struct {
-	Dir    string
-	Failed bool // true: until it is repaired; false: it hangs or rests
-	Why    string
+	Dir     string
+	Failed  bool // true: until it is repaired; false: it hangs or rests
+	Missing bool // Failed, because the disk was not there at the start
+	Why     string
+}
+
+// HasFailed reports whether an error in opening a disk shows that the disk has failed. ENOTDIR may
+// only mean that the operator gave a wrong path.
+func HasFailed(err error) bool {
+	return classifyDiskError(err) >= spot && !errors.Is(err, unix.ENOTDIR)
+}
+
+// DescribeFailure describes a disk that has failed with err.
+func DescribeFailure(dir string, err error) Sick {
+	return Sick{Dir: dir, Failed: true, Why: describeCause(err)}
 }
 
 // describeProblem describes the disk's problem, or returns "".

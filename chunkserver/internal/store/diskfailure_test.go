@@ -249,7 +249,8 @@ func TestDamagedFilesystem(t *testing.T) {
 			h.start()
 			if kind == "xfs" {
 				c.checkStored(t, h.Store, lcfs.ChunkHeaderSize)
-				wantKind(t, "a chunk on the damaged disk", h.tryWriteChunk(2), lcfs.IO)
+				h.writeLackingNotes(h.disks[1]) // the start's own write finds the damage, perhaps late
+				check(t, h.tryWriteChunk(2))
 			}
 			if sick := h.Usage().Sick; len(sick) != 1 || !sick[0].Failed || sick[0].Dir != dir {
 				t.Errorf("sick are %+v", sick)

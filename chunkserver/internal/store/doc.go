@@ -4,8 +4,9 @@
 // Each disk is a directory:
 //
 //	VERSION, id, lock            format; the owner; flock of the one process that uses the disk
-//	fence                        highest (incarnation, term) obeyed, number of starts
-//	position                     last known position of the masters' log
+//	fence                        note: highest (incarnation, term) obeyed, number of the start
+//	position                     note: last known position of the masters' log
+//	identity.pem masters mounts  notes of the caller
 //	failed                       exists once the disk has failed, until a person deletes it;
 //	                             nothing new is written here, even after a restart
 //	foreign                      exists while this user cannot read some file here
@@ -19,6 +20,21 @@
 // first. A Writing replica keeps one *os.File from its creation on, so that its sync sees every
 // failed write-back. A failed sync is never repeated: the disk has failed. A replica that was
 // Writing when the process ended is Frozen.
+//
+// No disk is special. A note is a small file that each working disk has (notes.go), and a start
+// takes the newest fence and position of all disks. So a disk that was away never takes back what
+// another disk knows. Alone, it knows as much as a server that was switched off for that time.
+//
+//   - A write of a note waits for one disk, and a second for the others. A disk that has missed a
+//     note gets it later.
+//   - On a full disk, the fence and the position are rewritten in place.
+//   - If no disk takes writes, the fence holds only until the next start.
+//   - The number of a start is new whichever disks it has, as it includes the time and a random
+//     part. A leader must commit that number before it gives orders, which a past leader cannot.
+//
+// A replica leaves quarantine only for a newer one in this store that has all its bytes, and that
+// was just verified (quarantine.go). Any other file there may be the last copy after a restore of
+// the masters.
 //
 // A store has one replica of a chunk: whole, or a shard (shard.go). Only a Copy makes a shard, or
 // changes the form. Length, root and leaves of a shard are those of its chunk; Size is that of its
@@ -66,7 +82,8 @@
 // other replicas of the chunk away from the move's files.
 //
 // Goroutines: one empties the trash, one moves replicas, and one writes the masters' position. Each
-// disk has one that watches it, and one that loads it, with a few helpers, and then maintains its
-// index. A disk that fails briefly gets one more. All end with Close. Usage runs for each
-// heartbeat, so the slow checks of a disk belong in the goroutine that watches it.
+// disk has one that watches it, one for its quarantine, and one that loads it, with a few helpers,
+// and then maintains its index. A disk briefly gets one more for each note, and if it fails. All
+// end with Close. Usage runs for each heartbeat, so the slow checks of a disk belong in the
+// goroutine that watches it.
 package store

@@ -80,23 +80,6 @@ func (s *Store) DiscardEarlier(id lcfs.ChunkID, header [lcfs.ChunkHeaderSize]byt
 	return nil
 }
 
-// Quarantine takes a replica out of use, if it is here, and keeps its files for a person to
-// inspect.
-func (s *Store) Quarantine(id lcfs.ChunkID, epoch lcfs.Epoch) {
-	r, err := s.Get(id)
-	if err != nil || r.Epoch != epoch {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.inUse() {
-		s.unregisterReplica(r)
-		s.quarantine(r.disk(), id, r.fileExtensions(), errUnknown)
-	}
-}
-
-var errUnknown = errors.New("the masters do not know this replica")
-
 // discardReplica moves the files of r into the trash, and takes r out of use.
 func (s *Store) discardReplica(r *Replica) error {
 	r.mu.Lock()

@@ -1,10 +1,12 @@
 package store
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io/fs"
 	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -22,79 +24,109 @@ type Leader struct {
 	Proof       [16]byte // proves this term to masters that do not know of it
 }
 
+// isBefore reports whether l has led before other.
+func (l Leader) isBefore(other Leader) bool {
+	return cmp.Or(cmp.Compare(l.Incarnation, other.Incarnation), cmp.Compare(l.Term, other.Term)) < 0
+}
+
+// bootsPerSecond spreads the numbers of the starts in one second, so that two are hardly equal.
+const bootsPerSecond = 1 << 20
+
 // fence keeps past leaders from giving orders.
 type fence struct {
 	// mu is held while the file is written: a leader must be recorded before its order is obeyed.
 	mu     sync.Mutex
-	disk   *disk
 	newest Leader // guarded by mu
 	boot   uint64
 }
 
-func (f *fence) open(d *disk) error {
-	b, err := os.ReadFile(d.path(fenceFile))
-	if err == nil {
-		f.newest, f.boot, err = parseFence(b)
+// openFence takes the newest leader that any disk has recorded, and numbers this start. A damaged
+// file counts only if no disk has a whole one.
+func (s *Store) openFence() error {
+	contents, damage := s.readNotes(fenceFile)
+	var leaders []Leader
+	lastBoot := uint64(max(time.Now().Unix(), 0)) * bootsPerSecond
+	for _, b := range contents {
+		l, boot, err := parseFence(b)
+		if err != nil {
+			damage = cmp.Or(damage, err)
+			continue
+		}
+		leaders, lastBoot = append(leaders, l), max(lastBoot, boot)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return lcfs.E("open disk", lcfs.KindOf(err), err)
+	if len(leaders) == 0 && damage != nil {
+		return lcfs.WithRemedy(damage, "if no newer lcfs has run on these disks, delete their file %q", fenceFile)
 	}
-	f.disk = d
-	f.boot++
-	return f.save(f.newest)
+	s.fence.boot = lastBoot + 1 + rand.Uint64N(bootsPerSecond)
+	return s.saveFence(chooseNewestLeader(leaders))
+}
+
+// chooseNewestLeader returns the newest of the leaders that the disks name. A proof belongs to one
+// leader. If disks name several with one proof, a file has rotted, and only a majority counts.
+func chooseNewestLeader(leaders []Leader) (newest Leader) {
+	votes, proofs := map[Leader]int{}, map[[16]byte]int{}
+	for _, l := range leaders {
+		votes[l]++
+		proofs[l.Proof]++
+	}
+	for _, l := range leaders {
+		isSound := l.Proof == [16]byte{} || 2*votes[l] > proofs[l.Proof]
+		isBetter := newest.isBefore(l) || (!l.isBefore(newest) && votes[l] > votes[newest])
+		if isSound && isBetter {
+			newest = l
+		}
+	}
+	return newest
 }
 
 // RanAs reports whether the last store on these disks ran as this user and could read every file
-// that it tried. Each start rewrites the fence file, so that file's owner is the last user.
+// that it tried. Each start rewrites the fence files, so their owner is the last user.
 func RanAs(disks []string, uid int) bool {
+	hasRun := false
 	for _, dir := range disks {
 		if _, err := os.Lstat(filepath.Join(dir, foreignFile)); !errors.Is(err, fs.ErrNotExist) {
 			return false
 		}
+		var st unix.Stat_t
+		if unix.Lstat(filepath.Join(dir, fenceFile), &st) != nil {
+			continue
+		}
+		if int(st.Uid) != uid {
+			return false
+		}
+		hasRun = true
 	}
-	var st unix.Stat_t
-	return unix.Lstat(filepath.Join(disks[0], fenceFile), &st) == nil && int(st.Uid) == uid
+	return hasRun
 }
 
-func (f *fence) save(newest Leader) error {
-	err := replaceFile(f.disk.path("tmp"), f.disk.dir, fenceFile, appendFence(nil, newest, f.boot), time.Time{})
-	if err != nil {
-		return lcfs.E("write fence", lcfs.KindOf(err), err)
+// saveFence records a leader. If no disk takes writes, the replicas must stay readable, so the
+// fence is then kept in memory.
+func (s *Store) saveFence(newest Leader) error {
+	err := s.SaveNote(fenceFile, appendFence(nil, newest, s.fence.boot))
+	if err != nil && !errors.Is(err, errNoWrites) {
+		return err
 	}
-	f.newest = newest
+	s.fence.newest = newest
 	return nil
 }
 
-func (f *fence) accept(l Leader) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch n := f.newest; {
-	case l.Incarnation > math.MaxUint16:
-		return lcfs.Errorf("obey", lcfs.Invalid, "there is no incarnation %d", l.Incarnation)
-	case l.Incarnation < n.Incarnation || l.Incarnation == n.Incarnation && l.Term < n.Term:
-		return lcfs.Errorf("obey", lcfs.Fenced, "order of term %d, the newest is %d", l.Term, n.Term)
-	case l == n:
-		return nil
-	}
-	err := f.save(l)
-	if err != nil && f.disk.describeProblem() != "" {
-		// The replicas must stay readable, so keep the fence in memory until the next start.
-		f.newest, err = l, nil
-	}
-	return err
-}
-
 // Boot returns the number of this start of the server. It is larger than that of every earlier
-// start.
+// start with one of these disks, and differs from those with other disks.
 func (s *Store) Boot() uint64 { return s.fence.boot }
 
 // AcceptLeader refuses the orders of past leaders (Kind Fenced) and remembers the newest leader.
 func (s *Store) AcceptLeader(l Leader) error {
-	err := s.fence.accept(l)
-	if errors.Is(err, lcfs.Fenced) {
-		return err
+	s.fence.mu.Lock()
+	defer s.fence.mu.Unlock()
+	switch newest := s.fence.newest; {
+	case l.Incarnation > math.MaxUint16:
+		return lcfs.Errorf("obey", lcfs.Invalid, "there is no incarnation %d", l.Incarnation)
+	case l.isBefore(newest):
+		return lcfs.Errorf("obey", lcfs.Fenced, "order of term %d, the newest is %d", l.Term, newest.Term)
+	case l == newest:
+		return nil
 	}
-	return s.noteWriteResult(s.fence.disk, err)
+	return s.saveFence(l)
 }
 
 // NewestLeader returns the newest leader that AcceptLeader has accepted.
@@ -118,7 +150,8 @@ func appendFence(b []byte, l Leader, boot uint64) []byte {
 
 // parseFence parses the fence file, including the older form without a proof.
 func parseFence(b []byte) (l Leader, boot uint64, err error) {
-	if len(b) != 32 && len(b) != 48 || string(b[:8]) != fenceMagic {
+	hasLength := len(b) == 32 || len(b) == 48
+	if !hasLength || string(b[:8]) != fenceMagic {
 		return l, 0, lcfs.Errorf("read fence", lcfs.Corrupt, "%d bytes are no fence", len(b))
 	}
 	if v := binary.BigEndian.Uint32(b[8:]); v != 1 {

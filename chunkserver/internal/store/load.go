@@ -419,15 +419,3 @@ func (l folderLoader) loadShardWithoutLeaves(id lcfs.ChunkID, why error) (*Repli
 	r.length.Store(uint32(st.Size))
 	return r, nil
 }
-
-// quarantine moves a replica's files into the quarantine folder. It deletes nothing.
-func (s *Store) quarantine(d *disk, id lcfs.ChunkID, files extensions, why error) {
-	s.cfg.Log.Error("chunk put into quarantine", "chunk", id, "disk", d.dir, "err", why)
-	stamp := fmt.Sprintf("%s-%d", id, time.Now().Unix())
-	for _, ext := range []string{files.data, files.leaves} {
-		from := d.filePath(id, ext)
-		if err := os.Rename(from, d.path("quarantine", stamp+ext)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			s.cfg.Log.Error("quarantine", "path", from, "err", err)
-		}
-	}
-}

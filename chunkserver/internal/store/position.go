@@ -1,15 +1,12 @@
 package store
 
 import (
-	"bytes"
-	"errors"
-	"io/fs"
-	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"lcfs/pkg/lcfs"
+	"lcfs/internal/wait"
 )
 
 // saveEvery is the shortest time between two writes of the position.
@@ -20,19 +17,22 @@ const saveEvery = 2 * time.Second
 // that an idle disk stays idle. Position is safe for concurrent use.
 type Position struct {
 	active atomic.Bool // a replica was synced since the position was last written
-	saving sync.Mutex  // held while the position is written
+	saving wait.Mutex  // held while the position is written
 	mu     sync.Mutex
 	newest []byte // guarded by mu; never changed
-	saved  []byte // guarded by mu
 }
 
-func (p *Position) open(d *disk) error {
-	b, err := os.ReadFile(d.path(positionFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return lcfs.E("open disk", lcfs.KindOf(err), err)
+// open takes the latest position that any disk has. A position is only evidence, so a server starts
+// without one that cannot be read.
+func (p *Position) open(s *Store) {
+	contents, err := s.readNotes(positionFile)
+	if err != nil {
+		s.cfg.Log.Warn("cannot read how far the masters had come", "err", err)
 	}
-	p.newest, p.saved = b, b
-	return nil
+	if len(contents) > 0 {
+		p.newest = slices.MaxFunc(contents, s.cfg.ComparePositions)
+		s.notes.Store(positionFile, p.newest) // for the disks that lack it
+	}
 }
 
 // Get returns the last value of Set or, after a restart, the last saved value. It returns nil if
@@ -51,7 +51,7 @@ func (p *Position) Set(b []byte) {
 }
 
 // savePeriodically writes the newest position every few seconds, until the store is closed.
-func (p *Position) savePeriodically(s *Store, d *disk) {
+func (p *Position) savePeriodically(s *Store) {
 	tick := time.NewTicker(saveEvery)
 	defer tick.Stop()
 	for {
@@ -60,8 +60,8 @@ func (p *Position) savePeriodically(s *Store, d *disk) {
 		case <-s.stop:
 			return
 		}
-		if !d.failed.Load() && p.active.Swap(false) {
-			p.save(s, d)
+		if p.active.Swap(false) {
+			p.save(s)
 		}
 	}
 }
@@ -69,26 +69,20 @@ func (p *Position) savePeriodically(s *Store, d *disk) {
 // noteCopy comes before a copy takes its place. For a shard, the position is written at once: the
 // whole replicas go next, and masters that forget this must hear of it, or they adopt no shards.
 func (p *Position) noteCopy(r *Replica) {
-	if d := r.store.disks[0]; r.IsShard() && !d.failed.Load() && !d.isHanging() {
-		p.save(r.store, d)
+	if r.IsShard() {
+		p.save(r.store)
 	}
 	p.active.Store(true)
 }
 
-func (p *Position) save(s *Store, d *disk) {
+func (p *Position) save(s *Store) {
 	p.saving.Lock()
 	defer p.saving.Unlock()
-	p.mu.Lock()
-	b, old := p.newest, p.saved
-	p.mu.Unlock()
-	if bytes.Equal(b, old) {
+	b := p.Get()
+	if len(b) == 0 {
 		return
 	}
-	if err := s.noteWriteResult(d, replaceFile(d.path("tmp"), d.dir, positionFile, b, time.Time{})); err != nil {
-		s.cfg.Log.Warn("cannot note how far the masters have come", "disk", d.dir, "err", err)
-		return
+	if err := s.SaveNote(positionFile, b); err != nil {
+		s.cfg.Log.Warn("cannot note how far the masters have come", "err", err)
 	}
-	p.mu.Lock()
-	p.saved = b
-	p.mu.Unlock()
 }

@@ -11,7 +11,7 @@ func TestPosition(t *testing.T) {
 	}
 	for _, text := range []string{"first", "second"} {
 		h.Position.Set([]byte(text))
-		h.Position.save(h.Store, h.disks[0])
+		h.Position.save(h.Store)
 		h.Position.Set([]byte("not written"))
 		h.restart()
 		if b := h.Position.Get(); string(b) != text {

@@ -1,15 +1,13 @@
 package store
 
 import (
+	"bytes"
 	"cmp"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"lcfs/internal/wait"
 	osdisk "lcfs/pkg/disk"
@@ -31,7 +29,12 @@ type Config struct {
 	Owner
 	Disks     []string // directories that Format has prepared
 	FastDisks []string // those of Disks that take the new chunks
-	Log       *slog.Logger
+	// Unusable has those of Disks that the store must not touch, by their directories. They count
+	// as failed.
+	Unusable map[string]Sick
+	// ComparePositions orders the positions that the disks have; nil = bytes.Compare.
+	ComparePositions func(a, b []byte) int
+	Log              *slog.Logger
 	// Fault has the points store.create, .sync, .finalize, .leaves, .copy, .move, .version,
 	// .place, .replace and .erase.
 	Fault *fault.Set
@@ -52,6 +55,7 @@ type Store struct {
 	cfg      Config
 	disks    []*disk
 	fence    fence
+	notes    sync.Map // the newest content of each note, by its name: see SaveNote
 	stop     chan struct{}
 	stopping sync.Once // closes stop
 	// loading counts the disks that are being loaded; loaded is closed when it reaches 0.
@@ -85,49 +89,76 @@ func Open(cfg Config) (*Store, error) {
 	if cfg.Patience == 0 {
 		cfg.Patience = 30 * time.Second
 	}
+	if cfg.ComparePositions == nil {
+		cfg.ComparePositions = bytes.Compare
+	}
 	s := &Store{cfg: cfg, maxOpen: defaultMaxOpen, stop: make(chan struct{}), loaded: make(chan struct{}),
 		replicas: map[lcfs.ChunkID]*Replica{},
 		open:     map[*Replica]struct{}{}, damaged: map[*Replica]string{}, erased: map[lcfs.ChunkID]eraseRecord{},
 		toCheck: make(chan *Replica, maxToCheck), recent: pageCacheWindow{limit: keepCached}}
-	for _, dir := range cfg.Disks {
-		d, err := openDisk(dir, cfg.Owner)
-		if v := classifyDiskError(err); len(s.disks) > 0 && v >= spot && !errors.Is(err, unix.ENOTDIR) {
-			// ENOTDIR is excluded above, as it may only mean that the operator gave a wrong path
-			cfg.Log.Error("disk cannot be used: the server runs on its other disks", "disk", dir, "err", err)
-			d = &disk{dir: dir}
-			d.setFailed(describeCause(err))
-			s.disks = append(s.disks, d)
-			continue
-		}
-		if err != nil {
-			s.unlockDisks()
-			return nil, err
-		}
-		d.fast = slices.Contains(cfg.FastDisks, dir)
-		s.disks = append(s.disks, d)
-		if err := s.removeTempFiles(d); err != nil {
-			s.unlockDisks()
-			return nil, lcfs.E("open disk", lcfs.KindOf(err), err)
-		}
+	err := s.openDisks()
+	if err == nil {
+		err = s.openFence()
 	}
-	if len(s.disks) == 0 {
-		return nil, lcfs.Errorf("open disk", lcfs.Invalid, "no disk given")
-	}
-	if err := errors.Join(s.fence.open(s.disks[0]), s.Position.open(s.disks[0])); err != nil {
-		s.unlockDisks()
+	if err != nil {
+		s.Close()
 		return nil, err
 	}
+	s.Position.open(s)
 	s.done.Go(s.emptyTrash)
-	s.done.Go(func() { s.Position.savePeriodically(s, s.disks[0]) })
+	s.done.Go(func() { s.Position.savePeriodically(s) })
 	s.loading.Store(int32(len(s.disks)))
 	for _, d := range s.disks {
-		s.done.Go(func() { s.watchDisk(d) })
 		s.done.Go(func() { s.loadDisk(d) })
+		if d.lock != nil {
+			s.done.Go(func() { s.watchDisk(d) })
+			s.done.Go(func() { s.watchQuarantine(d) })
+		}
 	}
 	if len(s.disks) > 1 {
 		s.done.Go(s.runMover)
 	}
 	return s, nil
+}
+
+// openDisks locks the disks. A disk that is missing or has failed costs only that disk, unless no
+// other one is left.
+func (s *Store) openDisks() error {
+	const op = "open disk"
+	hasDisk := false
+	for _, dir := range s.cfg.Disks {
+		if problem, isUnusable := s.cfg.Unusable[dir]; isUnusable {
+			s.addUnusableDisk(problem)
+			continue
+		}
+		d, err := openDisk(dir, s.cfg.Owner)
+		if HasFailed(err) {
+			s.addUnusableDisk(DescribeFailure(dir, err))
+			continue
+		} else if err != nil {
+			return err
+		}
+		d.fast = slices.Contains(s.cfg.FastDisks, dir)
+		s.disks, hasDisk = append(s.disks, d), true
+		if err := s.removeTempFiles(d); err != nil {
+			return lcfs.E(op, lcfs.KindOf(err), err)
+		}
+	}
+	if len(s.disks) == 0 {
+		return lcfs.Errorf(op, lcfs.Invalid, "no disk given")
+	}
+	if first := s.disks[0]; !hasDisk {
+		return lcfs.Errorf(op, lcfs.IO, "no disk can be used: %s: %s", first.dir, first.describeProblem())
+	}
+	return nil
+}
+
+func (s *Store) addUnusableDisk(problem Sick) {
+	s.cfg.Log.Error("disk cannot be used: the server runs on its other disks", "disk", problem.Dir, "err", problem.Why)
+	d := &disk{dir: problem.Dir}
+	d.setFailed(problem.Why)
+	d.isAway.Store(true)
+	s.disks = append(s.disks, d)
 }
 
 func (s *Store) unlockDisks() {
@@ -181,6 +212,7 @@ func DiskOf(r *Replica) string { return r.disk().dir }
 // disks do, because they may recover.
 type Usage struct {
 	Capacity, Used, Free int64
+	Quarantined          int64 // the part of Used that is in quarantine
 	Resting              int64 // the part of Free that is on sick disks
 	Chunks, Damaged      int
 	Disks                []DiskUsage
@@ -196,6 +228,7 @@ type Usage struct {
 type DiskUsage struct {
 	Dir                  string
 	Capacity, Used, Free int64
+	Quarantined          int64
 	Sick                 bool
 }
 
@@ -206,7 +239,8 @@ func (s *Store) Usage() (u Usage) {
 		free += d.trash.Load()
 		failed, why := d.failed.Load(), d.describeProblem()
 		u.Disks = append(u.Disks, DiskUsage{Dir: d.dir, Capacity: capacity, Used: max(0, capacity-free), Free: free,
-			Sick: why != ""})
+			Quarantined: d.quarantined.Load(), Sick: why != ""})
+		u.Quarantined += d.quarantined.Load()
 		u.Capacity += capacity
 		u.Used += max(0, capacity-free)
 		if !failed {
@@ -220,7 +254,7 @@ func (s *Store) Usage() (u Usage) {
 			}
 		}
 		if why != "" {
-			u.Sick = append(u.Sick, Sick{Dir: d.dir, Failed: failed, Why: why})
+			u.Sick = append(u.Sick, Sick{Dir: d.dir, Failed: failed, Missing: s.cfg.Unusable[d.dir].Missing, Why: why})
 			if !failed {
 				u.Resting += free
 			}
@@ -264,16 +298,17 @@ func (s *Store) watchDisk(d *disk) {
 	for {
 		select {
 		case <-tick.C:
-		case <-d.checkNow: // nil if the disk could not even be opened
+			s.writeLackingNotes(d)
+		case <-d.checkNow:
 		case <-s.stop:
 			return
 		}
-		if d.failed.Load() {
-			continue
-		}
 		end := s.beginDiskWait(d)
-		if err := d.checkPresent(); err != nil && !isTransient(err) {
-			s.failDisk(d, err)
+		d.isAway.Store(d.checkIdentity() != nil)
+		if !d.failed.Load() {
+			if err := d.checkPresent(); err != nil && !isTransient(err) {
+				s.failDisk(d, err)
+			}
 		}
 		end()
 	}

@@ -33,7 +33,7 @@ func Describe(rows []state.Server, known map[lcfs.ServerID]Info, draining lcfs.S
 		c.Astray = info.Listens && !info.Attached
 		if u := info.Usage; u != nil {
 			c.Reported, c.Chunks, c.Used, c.Capacity = true, u.Chunks, u.Used, u.Capacity
-			c.FailedDisks, c.Trouble = u.FailedDisks, info.Trouble
+			c.FailedDisks, c.Trouble, c.Quarantined = u.FailedDisks, info.Trouble, u.Quarantined
 			if u.FastCapacity > 0 {
 				c.Fast = &status.FastDisks{Used: u.FastUsed, Capacity: u.FastCapacity, Reach: u.FastSeconds}
 			}
@@ -41,7 +41,7 @@ func Describe(rows []state.Server, known map[lcfs.ServerID]Info, draining lcfs.S
 				c.Overdue = &status.OverdueScrub{Dir: state.CleanText(u.OverdueDisk), Age: u.OverdueSeconds}
 			}
 			for _, d := range u.Sick {
-				c.Sick = append(c.Sick, status.SickDisk{Dir: d.Dir, Failed: d.Failed, Why: d.Why})
+				c.Sick = append(c.Sick, status.SickDisk{Dir: d.Dir, Failed: d.Failed, Missing: d.Missing, Why: d.Why})
 			}
 		}
 		all = append(all, c)

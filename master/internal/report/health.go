@@ -291,13 +291,10 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 				"wait, or start it again"))
 		}
 		for _, disk := range c.Sick {
-			r := newReason(c.ID, status.Degraded, fmt.Sprintf("disk %s of %s has failed: %s", disk.Dir, c.ID, disk.Why),
-				fmt.Sprintf("stop %s, replace or repair the disk, and start it again", c.ID))
-			if r.Disk = disk.Dir; !disk.Failed {
-				r.What, r.Remedy = fmt.Sprintf("disk %s of %s gets nothing new: %s", disk.Dir, c.ID, disk.Why),
-					"see the log of "+string(c.ID)
-			}
-			out = append(out, r)
+			out = append(out, describeSickDisk(c.ID, disk))
+		}
+		if c.Quarantined > 0 {
+			out = append(out, d.describeQuarantine(&c))
 		}
 		if late := c.Overdue; late != nil {
 			out = append(out, newReason(c.ID, status.Healthy,

@@ -63,17 +63,17 @@ func (d *diagnosis) checkPorts() (out []status.Reason) {
 
 // checkDuplicates reports the servers whose directory runs on two machines.
 func (d *diagnosis) checkDuplicates() (out []status.Reason) {
-	add := func(id lcfs.ServerID, host, addr string, other *status.Duplicate) {
+	const remedy = "stop the duplicate; to add its machine to the cluster, join with a new token and an empty directory"
+	add := func(id lcfs.ServerID, host, addr string, other *status.Duplicate, remedy string) {
 		if other != nil {
-			out = append(out, newReason(id, status.Degraded, other.Describe(id, host, addr),
-				"stop the duplicate; to add its machine to the cluster, join with a new token and an empty directory"))
+			out = append(out, newReason(id, status.Degraded, other.Describe(id, host, addr), remedy))
 		}
 	}
 	for _, m := range d.Masters {
-		add(m.ID, m.Host, m.Addr, m.Duplicate)
+		add(m.ID, m.Host, m.Addr, m.Duplicate, remedy)
 	}
 	for _, c := range d.Chunkservers {
-		add(c.ID, c.Host, c.Addr, c.Duplicate)
+		add(c.ID, c.Host, c.Addr, c.Duplicate, remedy+"; if each machine has some of the server's disks, put all into one")
 	}
 	return out
 }

@@ -133,7 +133,8 @@ func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
 			"its own volume is missing"), "mount the missing disk, or choose a volume with --master HOST or --data-dir DIR")
 	}
 	dir := filepath.Join(o.stateDir, cid.String())
-	masterDir, disk := settings.ServerDirs(cmd)
+	masterDir, disks := settings.ServerDirs(cmd)
+	disk := chunkserver.FindIdentityDisk(disks)
 	m := &membership.Membership{Dir: dir}
 	var err error
 	if slices.Contains(settings.ListMembershipDirs(o.stateDir), dir) {

@@ -18,6 +18,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/pkg/disk"
 )
 
 // ownerChange implements --hand-to: instead of running, the server gives its directories to the
@@ -25,6 +26,8 @@ import (
 type ownerChange struct {
 	to   string
 	used func(dir string) bool // reports whether dir holds a server's data
+	// isNew reports whether the server will take dir as a new disk. nil means isEmptyDisk.
+	isNew func(dir string) bool
 	// known reports whether the user owned the directories when a server last ran there. If so,
 	// only the folders need a check, not the many chunk files. nil means never.
 	known func(dirs []string, uid int) bool
@@ -75,12 +78,18 @@ func (h *ownerChange) chownDirs(cmd *cobra.Command, begun bool, dirs ...string) 
 	}
 	given := false
 	known := h.known != nil && h.known(dirs, uid)
-	for _, dir := range slices.Backward(dirs) { // known checks the first directory, so give that one last
-		if !h.used(dir) && !isEmptyDisk(dir) {
+	for _, dir := range slices.Backward(dirs) { // 0.5 has the file that known checks only in the first one
+		var err error
+		switch {
+		case h.used(dir):
+			err = chownTree(dir, uid, gid, known)
+		case h.isNewDisk(dir):
+			err = h.giveNewDisk(dir, uid, gid)
+		default:
 			continue // the server will report the problem with this directory
 		}
-		err := chownTree(dir, uid, gid, known)
-		if err != nil && dir != dirs[0] && !begun && !errors.Is(err, fs.ErrPermission) {
+		hasOtherDisks := len(dirs) > 1 && !begun
+		if err != nil && hasOtherDisks && !errors.Is(err, fs.ErrPermission) {
 			// the disk may have failed, and the server then runs on the others
 			cmd.PrintErrf("%s was not given to %s: %v\n", dir, h.to, err)
 			continue
@@ -98,10 +107,28 @@ func (h *ownerChange) chownDirs(cmd *cobra.Command, begun bool, dirs ...string) 
 	return nil
 }
 
+func (h *ownerChange) isNewDisk(dir string) bool {
+	if h.isNew != nil {
+		return h.isNew(dir)
+	}
+	return isEmptyDisk(dir)
+}
+
+// giveNewDisk gives the user an empty directory, and first makes it if the new disk lacks it.
+func (h *ownerChange) giveNewDisk(dir string, uid, gid int) error {
+	if err := h.createParentDirs(true, dir); err != nil {
+		return err
+	}
+	if err := disk.MkdirAll(dir); err != nil {
+		return err
+	}
+	return chownTree(dir, uid, gid, false)
+}
+
 const lostFound = "lost+found" // root keeps it, for fsck
 
 // isEmptyDisk reports whether an empty disk is mounted at dir. Any other empty directory may be the
-// mount point of a missing disk, and a chunkserver creates nothing there.
+// mount point of a missing disk, and a server creates nothing there.
 func isEmptyDisk(dir string) bool {
 	var its, above syscall.Stat_t
 	if errors.Join(syscall.Stat(dir, &its), syscall.Stat(filepath.Dir(dir), &above)) != nil || its.Dev == above.Dev {

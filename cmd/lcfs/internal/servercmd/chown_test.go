@@ -96,7 +96,7 @@ func TestHandOver(t *testing.T) {
 }
 
 // TestHandOverBesideFailedDisk: the unit runs --hand-to before each start, and a chunkserver can
-// start without any disk but its first.
+// start without any of its disks.
 func TestHandOverBesideFailedDisk(t *testing.T) {
 	if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
 		t.Skip("only root can give files away")
@@ -109,11 +109,14 @@ func TestHandOverBesideFailedDisk(t *testing.T) {
 	h := ownerChange{to: "nobody", used: func(string) bool { return true }}
 	cmd, said := &cobra.Command{Use: "chunkserver"}, &strings.Builder{}
 	cmd.SetErr(said)
-	if err := h.chownDirs(cmd, false, first, failed); err != nil || !strings.Contains(said.String(), failed) {
-		t.Errorf("%v, and it says %q", err, said)
+	for _, dirs := range [][]string{{first, failed}, {failed, first}} {
+		said.Reset()
+		if err := h.chownDirs(cmd, false, dirs...); err != nil || !strings.Contains(said.String(), failed) {
+			t.Errorf("%v, and it says %q", err, said)
+		}
 	}
-	if h.chownDirs(cmd, false, failed, first) == nil || h.chownDirs(cmd, true, first, failed) == nil {
-		t.Error("a failed disk is accepted as the first one, or for a new server")
+	if h.chownDirs(cmd, false, failed) == nil || h.chownDirs(cmd, true, first, failed) == nil {
+		t.Error("a failed disk is accepted as the only one, or for a new server")
 	}
 }
 

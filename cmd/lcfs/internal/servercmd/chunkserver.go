@@ -21,17 +21,18 @@ import (
 
 func chunkserverCommand() *cobra.Command {
 	c := chunkserver.Default()
+	c.CheckMounted = settings.RefuseUnmountedDisk
 	var join, id string
 	var ifNew bool
-	hand := ownerChange{used: chunkserver.Exists, known: chunkserver.RanAs}
+	hand := ownerChange{used: chunkserver.Exists, known: chunkserver.RanAs, isNew: c.IsNewDisk}
 	cmd := &cobra.Command{
 		Use:   "chunkserver",
 		Short: "Run a chunkserver: encrypted replicas on this machine's disks",
 		Long: `Runs a chunkserver in the foreground, logging to stderr, until it is told to stop. The first start
-needs --join and a token of role chunkserver; later starts find all they need on the first disk.
+needs --join and a token of role chunkserver; later starts find all they need on any of the disks.
 
-If a chunkserver has lost its first disk, remove the chunkserver on a master, and let it join as a new one: see
-docs/12-repair.md. To replace any other disk, mount an empty disk at the same place.`,
+The server waits for a missing disk, and then starts without it. To replace a disk, mount an empty disk at the same
+place: see docs/12-repair.md.`,
 		Example: `  lcfs chunkserver --join - --disk /srv/lcfs
   lcfs chunkserver --disk /srv/lcfs --disk /mnt/disk2 --fast-disk /mnt/nvme`,
 		Args: cli.ExactArgs(0, "no arguments"),
@@ -54,7 +55,7 @@ docs/12-repair.md. To replace any other disk, mount an empty disk at the same pl
 				}
 			}
 			c.Disks = appendMissing(c.Disks, c.FastDisks)
-			if ifNew && len(c.Disks) > 0 && chunkserver.Exists(c.Disks[0]) && !chunkserver.Ended(c.Disks[0]) {
+			if ifNew && hasValidIdentity(c.Disks) {
 				join = ""
 			}
 			if err := hand.createParentDirs(join != "", c.Disks...); err != nil {
@@ -77,16 +78,23 @@ docs/12-repair.md. To replace any other disk, mount an empty disk at the same pl
 	settings.DeclareIfNew(cmd, &ifNew, "--join")
 	hand.declareFlag(cmd)
 	f.StringVar(&id, "id", "", "name in the cluster, fixed at --join; empty: the masters choose one")
+	declareChunkserverFlags(cmd, &c)
+	return cmd
+}
+
+// declareChunkserverFlags declares the flags that each start needs.
+func declareChunkserverFlags(cmd *cobra.Command, c *chunkserver.Config) {
+	f := cmd.Flags()
 	f.StringSliceVar(&c.Disks, "disk", []string{settings.DefaultDataDir() + "/chunkserver"},
 		"directory for chunks; several for several disks")
 	f.StringSliceVar(&c.FastDisks, "fast-disk", nil, fastDiskHelp)
+	f.DurationVar(&c.DiskWait, "disk-wait", c.DiskWait, "how long a start waits for a disk that is not mounted yet")
 	f.StringVar(&c.Listen, "listen", c.Listen, "address of the data plane")
 	f.StringVar(&c.Advertise, "advertise", c.Advertise, "address at which peers reach this server, if it differs from --listen")
 	f.StringVar(&c.Gossip, "gossip", c.Gossip, "address of gossip; empty for none")
 	f.StringVar(&c.HTTP, "http", c.HTTP, "address of /metrics; empty for none")
 	f.StringVar(&c.Zone, "zone", c.Zone, "failure domain, such as a rack or site: the replicas of a chunk go to different zones")
 	f.Var(settings.NewAddressList(&c.Masters), "master", "HOST:PORT of the masters, if they have moved")
-	return cmd
 }
 
 const fastDiskHelp = "directory on an SSD for new chunks, which move to the other disks as it fills"
@@ -102,13 +110,19 @@ func appendMissing(dirs, more []string) []string {
 	return dirs
 }
 
+// hasValidIdentity reports whether the disks belong to a chunkserver that need not join again.
+func hasValidIdentity(disks []string) bool {
+	home := chunkserver.FindIdentityDisk(disks)
+	return home != "" && chunkserver.Exists(home) && !chunkserver.Ended(home)
+}
+
 // createChunkserverData creates the data of a chunkserver, or renews its expired certificate.
 func createChunkserverData(ctx context.Context, c chunkserver.Config, join string) error {
 	token, err := membership.ReadToken(ctx, join)
 	if err != nil {
 		return err
 	}
-	if !chunkserver.Exists(c.Disks[0]) {
+	if !slices.ContainsFunc(c.Disks, chunkserver.Exists) {
 		if err := chunkserverPreflight(c).checkNewServer("join the cluster"); err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/units"
 	"lcfs/master"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
@@ -93,12 +94,15 @@ func (p *machinePlan) checkOwnVolume(ctx context.Context) error {
 // refuseOtherCluster refuses a machine whose servers belong to a cluster other than cid.
 func (p *machinePlan) refuseOtherCluster(cid lcfs.ClusterID) error {
 	for _, role := range settings.ServerRoles {
-		dir := p.dirsOf(role)[0]
-		if !p.roles[role] || !master.Exists(dir) && !chunkserver.Exists(dir) {
+		dir := p.findIdentityDir(role)
+		hasServer := master.Exists(dir) || chunkserver.Exists(dir)
+		if !p.roles[role] || !hasServer {
 			continue
 		}
 		identity, err := pki.Load(dir)
 		switch {
+		case role == lcfs.RoleChunkserver && lcfs.KindOf(err) == lcfs.NotFound:
+			return chunkserverPreflight(p.chunks).explainFailure(err)
 		case err != nil:
 			return cli.Fail("read the identity in "+dir, err, "")
 		case identity.CID == cid && identity.Role == role:
@@ -114,11 +118,18 @@ func (p *machinePlan) refuseOtherCluster(cid lcfs.ClusterID) error {
 				"run "+p.quoteLeaveCommand()+" first")
 		}
 	}
-	return nil
+	if !p.roles[lcfs.RoleChunkserver] {
+		return nil
+	}
+	return cli.Fail("use the disks", chunkserver.RefuseMixedDisks(p.chunks.Disks),
+		"a disk stays with its chunkserver: see 'The system is new' in docs/12-repair.md")
 }
 
 // checkMachine checks the ports of the servers that do not run, and the disks that are new.
 func (p *machinePlan) checkMachine(ctx context.Context) error {
+	if err := p.refuseBareMountPoints(); err != nil {
+		return err
+	}
 	devices := map[uint64]string{}
 	for _, role := range settings.ServerRoles {
 		if !p.roles[role] {
@@ -128,7 +139,15 @@ func (p *machinePlan) checkMachine(ctx context.Context) error {
 			return err
 		}
 		for _, dir := range p.dirsOf(role) {
-			isNew := role == lcfs.RoleMaster && !master.Exists(dir) || role == lcfs.RoleChunkserver && p.isNewDisk(dir)
+			isNew := !master.Exists(dir)
+			if role == lcfs.RoleChunkserver {
+				isNew = p.isNewDisk(dir)
+			}
+			if role == lcfs.RoleChunkserver && !isNew && !chunkserver.Exists(dir) {
+				p.say("Note: %s has no data, so the chunkserver may wait %s for its disk. To use the directory as it is, "+
+					"give it to --disk.", dir, units.RoughDuration(p.chunks.DiskWait))
+				continue
+			}
 			d, err := host.CheckDisk(dir)
 			if isNew {
 				if err := cmp.Or(settings.RefuseUnmountedDisk(dir), err, p.checkNewDisk(dir, d)); err != nil {
@@ -144,6 +163,23 @@ func (p *machinePlan) checkMachine(ctx context.Context) error {
 					"mount the other disk, or give one directory for each disk")
 			}
 			devices[d.Device] = dir
+		}
+	}
+	return nil
+}
+
+// refuseBareMountPoints refuses as a new disk a directory at which the chunkserver's own disk
+// belongs. A new system has no line in /etc/fstab that would say so.
+func (p *machinePlan) refuseBareMountPoints() error {
+	if !p.roles[lcfs.RoleChunkserver] {
+		return nil
+	}
+	for dir, point := range p.chunks.ListUnmountedDisks() {
+		if !slices.Contains(p.chunks.Disks, dir) {
+			p.say("Note: the chunkserver also had a disk at %s. If that disk has only moved, give it to --disk.", dir)
+		} else if p.isNewDisk(dir) {
+			return cli.Fail("use "+dir, fmt.Errorf("the chunkserver had a disk at %s, and none is mounted there", point),
+				"mount that disk or an empty one, or choose another directory")
 		}
 	}
 	return nil
@@ -249,7 +285,7 @@ func (p *machinePlan) checkRemovedIdentities(ctx context.Context, t pki.Token) e
 	}
 	var names []string
 	for _, role := range settings.ServerRoles {
-		if name := out(p.dirsOf(role)[0]); name != "" && p.roles[role] {
+		if name := out(p.findIdentityDir(role)); name != "" && p.roles[role] {
 			names = append(names, name)
 		}
 	}

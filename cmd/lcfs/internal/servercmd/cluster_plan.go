@@ -229,7 +229,7 @@ func (p *machinePlan) readSettings() error {
 	disks := p.given.disks
 	if p.keepVolume && p.hasOwnVolume() {
 		disks = append([]string{embedded.Disk(filepath.Dir(p.master.Dir))}, disks...)
-	} else if chunkserver.Exists(p.chunks.Disks[0]) { // further disks: the first ones hold replicas
+	} else if p.hasChunkserver() { // further disks: the present ones hold replicas
 		disks = append(slices.Clone(p.chunks.Disks), disks...)
 	}
 	if len(disks) == 0 {
@@ -335,12 +335,24 @@ func (p *machinePlan) portsOf(role lcfs.Role, masters []string) []port {
 	return all
 }
 
-// dirsOf returns the directories of a server; the first one holds its identity.
+// dirsOf returns the directories of a server.
 func (p *machinePlan) dirsOf(role lcfs.Role) []string {
 	if role == lcfs.RoleMaster {
 		return []string{p.master.Dir}
 	}
 	return p.chunks.Disks
+}
+
+// findIdentityDir returns the directory that holds a server's identity, if the server exists.
+func (p *machinePlan) findIdentityDir(role lcfs.Role) string {
+	if role == lcfs.RoleMaster {
+		return p.master.Dir
+	}
+	return chunkserver.FindIdentityDisk(p.chunks.Disks)
+}
+
+func (p *machinePlan) hasChunkserver() bool {
+	return slices.ContainsFunc(p.chunks.Disks, chunkserver.Exists)
 }
 
 func (p *machinePlan) memberDir(cid lcfs.ClusterID) string {
@@ -354,7 +366,7 @@ func (p *machinePlan) isEnrolledAs(role lcfs.Role, cid lcfs.ClusterID) bool {
 	case lcfs.RoleMaster:
 		return master.Exists(p.master.Dir)
 	case lcfs.RoleChunkserver:
-		return chunkserver.Exists(p.chunks.Disks[0]) && !chunkserver.Ended(p.chunks.Disks[0])
+		return hasValidIdentity(p.chunks.Disks)
 	}
 	_, is := membership.IsEnrolled(p.memberDir(cid))
 	return is && !p.clientIsOut
@@ -368,7 +380,9 @@ func (p *machinePlan) mustEnrolAs(role lcfs.Role, cid lcfs.ClusterID) bool {
 // isNewDisk reports whether the chunkserver is to get dir now. Any other empty directory in the
 // settings may be the mount point of a missing disk.
 func (p *machinePlan) isNewDisk(dir string) bool {
-	return !chunkserver.Exists(dir) &&
-		(p.resumed || slices.Contains(slices.Concat(p.given.disks, p.given.fastDisks), dir) ||
-			!chunkserver.Exists(p.chunks.Disks[0]))
+	isNamed := slices.Contains(slices.Concat(p.given.disks, p.given.fastDisks), dir)
+	_, noIdentity := os.Stat(filepath.Join(dir, pki.IdentityFile))
+	isBegun := p.resumed && noIdentity == nil // Join and Setup save the identity on all disks first
+	isWanted := isNamed || isBegun || !p.hasChunkserver()
+	return isWanted && !chunkserver.Exists(dir)
 }

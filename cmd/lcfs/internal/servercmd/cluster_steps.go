@@ -117,13 +117,11 @@ func (p *machinePlan) enrolAndStart(ctx context.Context, t pki.Token, roles ...l
 func (p *machinePlan) setUpDisks(masters []string) error {
 	c := p.chunks
 	c.FastDisks = nil // Setup formats all disks alike, and would miss the old fast ones in Disks
-	c.Disks = slices.DeleteFunc(slices.Clone(c.Disks), func(dir string) bool {
-		return dir != p.chunks.Disks[0] && !p.isNewDisk(dir)
-	})
-	if len(c.Disks) == 1 {
+	c.Disks = slices.DeleteFunc(slices.Clone(c.Disks), func(dir string) bool { return !p.isNewDisk(dir) })
+	if len(c.Disks) == 0 {
 		return nil
 	}
-	identity, err := pki.Load(p.chunks.Disks[0])
+	identity, err := pki.Load(p.findIdentityDir(lcfs.RoleChunkserver))
 	if err != nil {
 		return err
 	}
@@ -134,7 +132,7 @@ func (p *machinePlan) setUpDisks(masters []string) error {
 // startServer enables and starts a server's service. The unit gives the data to its user.
 func (p *machinePlan) startServer(ctx context.Context, role lcfs.Role) error {
 	unit := settings.UnitOf(role)
-	identity, err := pki.Load(p.dirsOf(role)[0])
+	identity, err := pki.Load(p.findIdentityDir(role))
 	if err != nil {
 		return cli.Fail("start "+unit, err, "")
 	}
@@ -187,7 +185,7 @@ func (p *machinePlan) adoptVolume() error {
 	}
 	data, masters := filepath.Dir(p.master.Dir), []string{p.portsOf(lcfs.RoleMaster, nil)[0].public}
 	p.say("The volume in %s becomes the cluster's volume.", data)
-	identity, err := pki.Load(p.chunks.Disks[0])
+	identity, err := pki.Load(p.findIdentityDir(lcfs.RoleChunkserver))
 	if err == nil {
 		err = chunkserver.Setup(p.chunks, identity, masters)
 	}
@@ -203,12 +201,12 @@ func (p *machinePlan) adoptVolume() error {
 
 // awaitServers waits until the cluster counts on this machine's servers, and returns its status.
 func (p *machinePlan) awaitServers(ctx context.Context, t pki.Token) (*status.Cluster, error) {
-	const limit, poll = 2 * time.Minute, 200 * time.Millisecond
+	const limit, poll = 3 * time.Minute, 200 * time.Millisecond // a chunkserver may wait for a disk first
 	var own []lcfs.ServerID
 	ofClient, _ := pki.Load(p.memberDir(t.CID))
 	m := &membership.Membership{Identity: ofClient} // any identity may ask for the status
 	for _, role := range settings.ServerRoles {
-		if identity, err := pki.Load(p.dirsOf(role)[0]); err == nil && p.roles[role] {
+		if identity, err := pki.Load(p.findIdentityDir(role)); err == nil && p.roles[role] {
 			m.Identity, own = identity, append(own, lcfs.ServerID(identity.ID))
 		}
 	}
@@ -227,8 +225,9 @@ func (p *machinePlan) awaitServers(ctx context.Context, t pki.Token) (*status.Cl
 		})
 		awaited := "the masters answer"
 		if err == nil {
-			if awaited = describeUnreadyServer(&s, own); awaited == "" {
-				return &s, nil
+			awaited = describeUnreadyServer(&s, own)
+			if awaited == "" {
+				return &s, refuseDuplicate(&s, own)
 			}
 		} else if lcfs.KindOf(err) == lcfs.AccessDenied && ofClient != nil && m.Identity != ofClient {
 			m.Identity = ofClient // the chunkserver has joined with an earlier client, which is shut out
@@ -244,6 +243,19 @@ func (p *machinePlan) awaitServers(ctx context.Context, t pki.Token) (*status.Cl
 			said = awaited
 		}
 	}
+}
+
+// refuseDuplicate fails if the chunkserver that serves under this machine's identity runs
+// elsewhere.
+func refuseDuplicate(s *status.Cluster, own []lcfs.ServerID) error {
+	for _, c := range s.Chunkservers {
+		isKeptOut := c.Duplicate != nil && c.Duplicate.Host == status.ThisHost() && c.Host != c.Duplicate.Host
+		if isKeptOut && slices.Contains(own, c.ID) {
+			return cli.Fail("start "+string(c.ID), fmt.Errorf("the disks belong to a chunkserver that serves on %s",
+				status.Where(c.Host, c.Addr)), "see 'A server runs twice' in docs/reference/repair.md")
+		}
+	}
+	return nil
 }
 
 // describeUnreadyServer says what one of the servers has yet to do, or returns "" if the cluster

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -22,7 +23,7 @@ import (
 // cannot.
 type preflight struct {
 	role  lcfs.Role
-	dirs  []string          // the first directory holds the server's identity
+	dirs  []string
 	ports map[string]string // HOST:PORT by flag name, for the ports that the server must have
 	// inFile says that the user can change a port only in the settings file, not with a flag.
 	inFile bool
@@ -60,18 +61,19 @@ func (b *preflight) explainFailure(err error) error {
 		return cli.Fail(what, err, "")
 	}
 	what = "start " + b.role.String()
-	if b.role == lcfs.RoleChunkserver && !errors.Is(err, os.ErrNotExist) { // the missing disk is not the first one
-		return cli.Fail(what, err, "mount the disk, or an empty disk in its place; "+
-			"to start without it, take it out of the setting 'disk' or 'fast-disk'")
-	}
 	for _, dir := range b.dirs {
 		if err := settings.RefuseUnmountedDisk(dir); err != nil {
 			return cli.Fail(what, err, "")
 		}
 	}
+	if b.role == lcfs.RoleChunkserver && slices.ContainsFunc(b.dirs, chunkserver.Exists) {
+		return cli.Fail(what, errors.New("none of its disks has its identity, which lcfs 0.5 keeps only on the first one"),
+			"mount that disk; if it is lost, see 'Replace one server' in docs/12-repair.md")
+	}
 	option := map[lcfs.Role]string{lcfs.RoleMaster: "--data-dir", lcfs.RoleChunkserver: "--disk"}[b.role]
-	return cli.Fail(what, fmt.Errorf("%s has no %s's data", b.dirs[0], b.role), "if the data exists, mount its disk or give the right "+
-		option+"; "+help+" says how to create a new server, and what to do if the data is lost")
+	return cli.Fail(what, fmt.Errorf("%s has no %s's data", strings.Join(b.dirs, " or "), b.role),
+		"if the data exists, mount its disk or give the right "+option+"; "+help+
+			" says how to create a new server, and what to do if the data is lost")
 }
 
 // checkNewServer refuses to create a server where it could not run, or on a disk that is not

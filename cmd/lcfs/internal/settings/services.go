@@ -57,13 +57,12 @@ func ServiceDir(cmd *cobra.Command) string {
 	return dir
 }
 
-// ServerDirs returns the directories that hold the identities of this machine's services.
-func ServerDirs(cmd *cobra.Command) (masterDir, firstDisk string) {
+// ServerDirs returns the directories of this machine's services.
+func ServerDirs(cmd *cobra.Command) (masterDir string, disks []string) {
 	m, err1 := OfService(cmd, "master")
 	c, err2 := OfService(cmd, "chunkserver")
 	if err1 != nil || err2 != nil { // Configure has already refused a broken file
-		return "", ""
+		return "", nil
 	}
-	firstDisk, _, _ = strings.Cut(c("disk"), ",")
-	return m("data-dir"), firstDisk
+	return m("data-dir"), strings.FieldsFunc(c("disk")+","+c("fast-disk"), func(r rune) bool { return r == ',' })
 }

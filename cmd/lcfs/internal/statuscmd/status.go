@@ -150,9 +150,13 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 			used = fmt.Sprintf("disks: %s of %s used", cli.Size(c.Used), cli.Size(c.Capacity))
 		}
 		if f := c.Fast; f != nil {
-			if used += fmt.Sprintf(", fast: %s of %s", cli.Size(f.Used), cli.Size(f.Capacity)); f.Reach > 0 {
+			used += fmt.Sprintf(", fast: %s of %s", cli.Size(f.Used), cli.Size(f.Capacity))
+			if f.Reach > 0 {
 				used += " with the last " + units.RoughDuration(time.Duration(f.Reach)*time.Second)
 			}
+		}
+		if c.Quarantined > 0 {
+			used += ", " + cli.Size(c.Quarantined) + " in quarantine"
 		}
 		if c.FailedDisks > 0 {
 			used += fmt.Sprintf(", %d failed disk(s)", c.FailedDisks)

@@ -215,7 +215,8 @@ func (a *Master) CallAnyMaster(ctx context.Context, call func(context.Context, w
 // machine has a stopped master and no other answers.
 func (a *Master) callAsChunkserver(ctx context.Context, otherwise error,
 	call func(context.Context, wire.AdminClient) error) error {
-	masterDir, disk := settings.ServerDirs(a.cmd)
+	masterDir, disks := settings.ServerDirs(a.cmd)
+	disk := chunkserver.FindIdentityDisk(disks)
 	identity, err := pki.Load(disk)
 	if err != nil || a.dataDir != settings.DefaultDataDir() || a.Mount != "" || a.notLocal != nil {
 		return otherwise

@@ -1,0 +1,34 @@
+package report
+
+import (
+	"fmt"
+
+	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
+)
+
+func describeSickDisk(id lcfs.ServerID, disk status.SickDisk) status.Reason {
+	state, remedy := "gets nothing new", "see the log of "+string(id)
+	switch {
+	case disk.Missing:
+		state = "is missing"
+		remedy = fmt.Sprintf("mount that disk or an empty one, and restart %s; or take the disk out of its settings; "+
+			"or, to use the empty directory as it is, give it to 'lcfs cluster join --disk' on that machine", id)
+	case disk.Failed:
+		state, remedy = "has failed", fmt.Sprintf("stop %s, replace or repair the disk, and start it again", id)
+	}
+	r := newReason(id, status.Degraded, fmt.Sprintf("disk %s of %s %s: %s", disk.Dir, id, state, disk.Why), remedy)
+	r.Disk = disk.Dir
+	return r
+}
+
+// describeQuarantine names the files that a chunkserver has set aside, and says when they may go.
+func (d *diagnosis) describeQuarantine(c *status.Chunkserver) status.Reason {
+	remedy := "keep them until all chunks have their replicas again: they may be the last copy"
+	if !d.Chunks.Unknown && d.Chunks.Healthy == d.Chunks.Total {
+		remedy = "delete the files in the folder quarantine of its disks, unless you miss files since a restore " +
+			"of the masters"
+	}
+	return newReason(c.ID, status.Healthy,
+		fmt.Sprintf("%s has %s of replicas in quarantine, which the cluster does not use", c.ID, status.Size(c.Quarantined)), remedy)
+}
