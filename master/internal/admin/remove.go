@@ -7,6 +7,7 @@ import (
 
 	"lcfs/internal/units"
 	"lcfs/master/internal/access"
+	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -38,7 +39,8 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 	if err := n.refuseLoss(id); err != nil && !force {
 		return nil, err
 	}
-	return &wire.RemoveReply{Role: uint32(row.Role), Chunks: n.all, Lost: n.lost}, l.removeServer(ctx, id, false)
+	reply := &wire.RemoveReply{Role: uint32(row.Role), Chunks: n.all, Lost: n.lost + n.away}
+	return reply, l.removeServer(ctx, id, false)
 }
 
 // shutOutKeylessClient shuts out the client that has joined together with a server, unless a member
@@ -74,6 +76,7 @@ type replicaCount struct {
 	all      uint64 // chunks with a replica on the server
 	lost     uint64 // chunks that can be read with the server, and never without it
 	stranded uint64 // chunks that can be read without it only if a dead server comes back
+	away     uint64 // unreadable chunks that may lie on a missing or failed disk of the server
 	coded    bool   // some lost chunks have shards
 }
 
@@ -91,6 +94,9 @@ func (n replicaCount) refuseLoss(id lcfs.ServerID) error {
 		}
 		return lcfs.Errorf(op, lcfs.Invalid, why, id, units.Count(n.lost, "chunk")).
 			WithRemedy("bring it back and drain it, or lose their files with --force")
+	case n.away > 0:
+		return lcfs.Errorf(op, lcfs.Invalid, "a missing or failed disk of %s may have the only replica of %s", id,
+			units.Count(n.away, "chunk")).WithRemedy("start it with that disk, or lose their files with --force")
 	case n.stranded > 0:
 		return lcfs.Errorf(op, lcfs.Invalid, "without %s, %s would depend on dead chunkservers", id,
 			units.Count(n.stranded, "chunk")).
@@ -110,6 +116,8 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (n replicaCount) {
 	with := func(r *state.Replica) bool { return r.Has() && !left[r.Server] }
 	without := func(r *state.Replica) bool { return with(r) && r.Server != id }
 	liveWithout := func(r *state.Replica) bool { return without(r) && !dead[r.Server] }
+	usage := l.Servers.ListServers()[id].Usage
+	mayLackDisk := usage == nil || chunkservers.FailedDisks(usage) > 0
 	for after, more := lcfs.ChunkID(0), true; more; {
 		var page []state.Chunk
 		l.Term.View(func(v *state.View) { page = v.ChunksOn(id, after, term.PageSize) })
@@ -117,10 +125,19 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (n replicaCount) {
 		for i := range page {
 			c := &page[i]
 			after = c.ID
-			if !with(c.Replica(id)) || c.State == state.ChunkDoomed {
+			if c.State == state.ChunkDoomed {
 				continue
 			}
-			switch n.all++; {
+			isUnreadable := c.Length > 0 && !c.IsHeld() && c.Margin(with) < 0
+			if mayLackDisk && isUnreadable {
+				n.all, n.away = n.all+1, n.away+1
+				continue
+			}
+			if !with(c.Replica(id)) {
+				continue
+			}
+			n.all++
+			switch {
 			case c.IsHeld() || c.Margin(with) < 0:
 			case c.Margin(without) < 0:
 				n.lost, n.coded = n.lost+1, n.coded || c.Coded()

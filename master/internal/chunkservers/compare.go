@@ -46,6 +46,8 @@ func (i *inventory) findDifferences(found map[lcfs.ChunkID]heldReplica, ranges [
 		if r.State == state.ReplicaStale {
 			// it became stale while the server was away; now it can be repaired or erased
 			all.repair.CheckSoon(chunk.ID)
+		}
+		if r.State == state.ReplicaStale || r.State == state.ReplicaCopying {
 			i.completeFromRedo(chunk, h)
 		}
 		if has && chunk.State == state.ChunkClosed && (h.epoch != r.Epoch || h.shard != r.Shard) {
@@ -132,6 +134,14 @@ func (i *inventory) resolveDifferences(d *differences) {
 	i.c.marked = true
 	all.mu.Unlock()
 	all.term.Wake()
+	for id, h := range d.unknown { // these come first, as they may be the last copies
+		if i.c.Ended() {
+			return
+		}
+		if k := all.readChunk(id); k.Replica(i.c.id) == nil && i.c.reuseReplica(&k, h) {
+			delete(d.unknown, id)
+		}
+	}
 	for id, h := range d.unknown {
 		if !i.c.quarantineReplica(id, h) {
 			return
@@ -152,12 +162,13 @@ func (c *Stream) IsSettled() bool {
 }
 
 // completeFromRedo has the server append the bytes of a chunk that only the masters have. The case
-// arises when the masters were restored from a backup made while the chunk was open; no other order
-// reaches such a replica (state.BeginIncarnation). The replica is shorter than the committed
-// length, so finalizing cuts nothing off. Repair then copies the chunk from this replica.
+// arises when the row has got another epoch: the disk was away, or the masters were restored from a
+// backup made while the chunk was open. No other order reaches such a replica. It is shorter than
+// the committed length, so finalizing cuts nothing off. Repair then copies the chunk from this
+// replica.
 func (i *inventory) completeFromRedo(c *state.Chunk, h heldReplica) {
-	if c.State == state.ChunkClosed && c.Synced < c.Length && h.length > 0 && h.length < c.Length &&
-		uint16(h.epoch>>48) < i.c.all.term.Cluster().Incarnation {
+	isStranded := c.State == state.ChunkClosed && c.Synced < c.Length
+	if isStranded && h.length > 0 && h.length < c.Length {
 		i.c.Finalize(c, h.epoch)
 	}
 }
@@ -183,7 +194,7 @@ func (h heldReplica) hasCommittedBytes(c *state.Chunk) bool {
 // stream ends first; the next inventory then finds the replica again.
 func (c *Stream) quarantineReplica(id lcfs.ChunkID, h heldReplica) bool {
 	k := c.all.readChunk(id)
-	if k.Replica(c.id) != nil || c.reuseReplica(&k, h) { // placed since the comparison, or now
+	if k.Replica(c.id) != nil { // placed since the comparison
 		return true
 	}
 	for !c.sendOrder(id, order{epoch: h.epoch}, func() *wire.Order {
@@ -214,13 +225,18 @@ func (all *Servers) readChunk(id lcfs.ChunkID) (c state.Chunk) {
 	return c
 }
 
-// reuseReplica places a new replica on the server if h is a whole replica that was copied there
-// after the backup from which the masters were restored. Repair then builds the new replica from
-// the bytes that are already there.
+// reuseReplica places a new replica on the server if h is a whole replica of a closed chunk. Its
+// disk was away, or it was copied after the backup from which the masters were restored. Repair
+// builds the new replica from the bytes that are there.
+//
+// A returned replica becomes STALE: it serves reads, and is mended or trimmed as the chunk needs
+// it. One of an earlier incarnation is always copied, because its erasure would put it into
+// quarantine.
 func (c *Stream) reuseReplica(k *state.Chunk, h heldReplica) bool {
 	all := c.all
-	if k.State != state.ChunkClosed || uint16(h.epoch>>48) >= all.term.Cluster().Incarnation ||
-		h.shard != erasure.Whole || h.length < k.Length || h.length == k.Length && h.root != rootPrefix(k.Root[:]) {
+	isWhole := k.State == state.ChunkClosed && h.shard == erasure.Whole && h.length >= k.Length
+	hasOtherBytes := h.state == meta.HeldGood && h.length == k.Length && !h.hasCommittedBytes(k)
+	if !isWhole || hasOtherBytes {
 		return false
 	}
 	if _, err := all.term.Propose(&state.AddReplica{Chunk: k.ID, Server: c.id}); lcfs.KindOf(err) == lcfs.Exist {
@@ -228,6 +244,12 @@ func (c *Stream) reuseReplica(k *state.Chunk, h heldReplica) bool {
 	} else if err != nil {
 		all.log.Warn("replica not taken over", "server", c.id, "chunk", k.ID, "err", err)
 		return false
+	}
+	placed := all.readChunk(k.ID)
+	isReturned := !state.BeforeIncarnation(h.epoch, all.term.Cluster().Incarnation)
+	if r := placed.Replica(c.id); r != nil && isReturned {
+		// if this fails, the replica is copied
+		_, _ = all.term.Propose(&state.MarkStale{Chunk: k.ID, Server: c.id, Epoch: r.Epoch})
 	}
 	all.repair.CheckSoon(k.ID)
 	all.term.Wake()

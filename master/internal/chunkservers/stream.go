@@ -179,6 +179,9 @@ func fillInPeerHost(ctx context.Context, addr string) (string, error) {
 	return "", lcfs.Errorf("attach chunkserver", lcfs.Invalid, "address %q has no host", addr)
 }
 
+// AttachedAt returns when the server attached with this stream.
+func (c *Stream) AttachedAt() time.Time { return c.since }
+
 // Ended reports whether the stream has ended.
 func (c *Stream) Ended() bool {
 	select {

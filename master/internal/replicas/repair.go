@@ -68,6 +68,7 @@ type scanTriggers struct {
 type shortage struct {
 	met   int // the number of the scan that last met the chunk
 	since time.Time
+	last  time.Time             // of the last attempt
 	retry time.Time             // no new attempt before this time after a failure
 	tried map[lcfs.ServerID]int // how often a replica was placed on each server
 	grown int                   // how often a shard was to grow
@@ -231,7 +232,7 @@ func (r *repairer) startNeededCopies(c *state.Chunk) WaitReason {
 		}
 	}
 	lost := !r.canRead(c)
-	if w.lost && !lost { // the earlier copies had no source
+	if w.lost && (!lost || r.hasServerAttachedSince(c, w.last)) { // the earlier copies had no source
 		clear(w.tried)
 		w.grown = 0
 	}
@@ -254,6 +255,15 @@ func (r *repairer) startNeededCopies(c *state.Chunk) WaitReason {
 		}
 	}
 	return Nothing
+}
+
+// hasServerAttachedSince reports whether a server of a chunk has attached after t. It may have
+// brought a disk back, whose replicas stay STALE until a copy has verified them.
+func (r *repairer) hasServerAttachedSince(c *state.Chunk, t time.Time) bool {
+	return slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
+		s := r.streams[p.Server]
+		return s != nil && s.AttachedAt().After(t)
+	})
 }
 
 // repeatCopyOrders gives the orders for a chunk's COPYING replicas again, since a server may have
@@ -337,15 +347,18 @@ func (r *repairer) startNextStep(c *state.Chunk, w *shortage) (why WaitReason, o
 	if s == nil || s.Copying() >= maxCopies {
 		return Nothing, false
 	}
-	if w.tried[step.Server]++; step.Action == placement.Grow {
+	w.tried[step.Server]++
+	if step.Action == placement.Grow {
 		w.grown++
 	}
-	w.retry = time.Now().Add(min(firstRetry<<min(w.countFailedCopies(c), 10), lastRetry))
+	w.last = time.Now()
+	w.retry = w.last.Add(min(firstRetry<<min(w.countFailedCopies(c), 10), lastRetry))
 	if err := r.m.startCopy(c, step, c.Code, &r.survey); err != nil {
 		r.m.log.Warn("no new replica placed", "chunk", c.ID, "server", step.Server, "err", err)
 		return Nothing, false
 	}
-	if r.acted = true; step.Margin <= 0 {
+	r.acted = true
+	if step.Margin <= 0 {
 		r.risky = time.Now()
 	}
 	return Nothing, true

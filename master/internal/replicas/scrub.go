@@ -88,7 +88,7 @@ func (m *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) erro
 }
 
 // scrubAll hands the good replicas of all closed chunks to their servers' workers, and returns when
-// the workers are done.
+// the workers are done. A chunk that lacks the replicas to be read counts as not reached.
 func (s *scrubRun) scrubAll() {
 	defer s.stopWorkers()
 	for after, more := lcfs.ChunkID(0), true; more && s.ctx.Err() == nil; {
@@ -97,6 +97,10 @@ func (s *scrubRun) scrubAll() {
 		more = len(page) == term.PageSize
 		for _, c := range page {
 			after = c.ID
+			isNeeded := c.State == state.ChunkClosed && c.Length > 0 && !c.IsHeld()
+			if isNeeded && c.Margin((*state.Replica).Has) < 0 { // its disk may be missing
+				s.unreachable.Add(1)
+			}
 			for _, p := range c.Replicas {
 				if c.State != state.ChunkClosed || p.State != state.ReplicaGood {
 					continue

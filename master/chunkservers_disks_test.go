@@ -1,0 +1,110 @@
+package master
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"lcfs/master/internal/replicas"
+	"lcfs/pkg/fault"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+)
+
+// restartWithout restarts a server without the disk that has its replica of a chunk. giveBack
+// restarts the server with all its disks, and without faults.
+func (w *checkedCluster) restartWithout(i int, chunk uint64) (giveBack func()) {
+	w.t.Helper()
+	s, file := w.servers[i], w.files(i, chunk)[0]
+	all := s.cfg.Disks
+	w.stopServer(i)
+	hasFile := func(dir string) bool { return strings.HasPrefix(file, dir+"/") }
+	s.cfg.Disks = slices.DeleteFunc(slices.Clone(all), hasFile)
+	w.start(i)
+	return func() {
+		w.stopServer(i)
+		s.cfg.Disks, s.cfg.Fault = all, new(fault.Set)
+		w.start(i)
+	}
+}
+
+// TestReturnedReplicaIsLastCopy: a disk is away until its replica is rebuilt on another server, and
+// trimmed from the chunk's row. The other replicas are then lost, and the disk returns.
+func TestReturnedReplicaIsLastCopy(t *testing.T) { inVirtualTime(t, testReturnedReplicaIsLastCopy) }
+
+func testReturnedReplicaIsLastCopy(t *testing.T) {
+	w := newCodingCluster(t, 2)
+	id := w.write(100_000, true)
+	w.awaitHealthy(2)
+	w.add(t.TempDir(), t.TempDir())
+	w.servers[0].cfg.Fault.Fail("store.copy", 0, nil) // so the third server gets the new replica
+	giveBack := w.restartWithout(0, id)
+	isTrimmed := func() bool { row := w.row(id); return row.Replica("cs-0") == nil }
+	harness.Await(t, "the missing replica to be trimmed", isTrimmed)
+	w.awaitHealthy(2)
+
+	w.servers[0].stop() // or repair would give it a row again
+	w.restartWithout(1, id)
+	w.restartWithout(2, id)
+	harness.Await(t, "the loss", func() bool { return w.leader().replicas.Damaged() == 1 })
+	if !isTrimmed() {
+		t.Fatalf("the chunk has %+v", w.row(id).Replicas)
+	}
+	giveBack()
+	w.awaitHealthy(2)
+}
+
+// TestReturnedReplicaGetsRedo: the power fails while only the masters have the bytes of a chunk.
+// The server of its one replica starts without that disk, so repair gives the row a new epoch.
+// After a long absence, repair must not sit out the pause that its failed copies have earned.
+func TestReturnedReplicaGetsRedo(t *testing.T) {
+	for _, away := range []time.Duration{2 * replicas.RepairDelay, 10 * time.Minute} {
+		runCase(t, away.String(), func(t *testing.T) {
+			w := codingCluster{newCheckedCluster(t, 1, 1)}
+			w.redo = true
+			id := w.write(10_000, false)
+			before := w.row(id)
+			giveBack := w.restartWithout(0, id)
+			time.Sleep(away)
+			row := w.row(id)
+			if row.Synced == row.Length || row.Replicas[0].Epoch == before.Replicas[0].Epoch {
+				t.Fatalf("the chunk has no redo, or its old epoch: %+v", row)
+			}
+			giveBack()
+			w.awaitHealthy(1)
+		})
+	}
+}
+
+// TestRemoveBesideMissingDisk: the only replica of a chunk may lie on a missing disk. A scrub says
+// so, and the removal of the server needs force.
+func TestRemoveBesideMissingDisk(t *testing.T) { inVirtualTime(t, testRemoveBesideMissingDisk) }
+
+func testRemoveBesideMissingDisk(t *testing.T) {
+	w := codingCluster{newCheckedCluster(t, 1, 1)}
+	id := w.write(100_000, true)
+	w.awaitHealthy(1)
+	dir := filepath.Dir(filepath.Dir(filepath.Dir(w.files(0, id)[0])))
+	w.stopServer(0)
+	if err := os.Rename(dir, dir+"-away"); err != nil {
+		t.Fatal(err)
+	}
+	w.servers[0].cfg.DiskWait = 0
+	w.start(0)
+	harness.Await(t, "the loss", func() bool { return w.leader().replicas.Damaged() == 1 })
+	var scrubbed *wire.ScrubProgress
+	err := w.leader().replicas.Scrub(t.Context(), func(p *wire.ScrubProgress) error { scrubbed = p; return nil })
+	if err != nil || scrubbed.Unreachable != 1 {
+		t.Errorf("a scrub finds %v, %v", scrubbed, err)
+	}
+	if _, err := w.leader().admin.Remove(t.Context(), "cs-0", false); lcfs.KindOf(err) != lcfs.Invalid {
+		t.Fatalf("without force: %v", err)
+	}
+	if r, err := w.leader().admin.Remove(t.Context(), "cs-0", true); err != nil || r.Lost != 1 {
+		t.Errorf("with force: %v, %v", r, err)
+	}
+}
