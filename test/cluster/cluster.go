@@ -26,6 +26,8 @@ type Config struct {
 	Faults bool // the test will call Arm
 	// Programs has, by the name of a process, the program that it runs in place of bin/lcfs.
 	Programs map[string]string
+	// Disks has, by the name of a chunkserver, the disks with which it joins; see SetDisks.
+	Disks map[string][]string
 	// Address is the servers' IP address, which no other cluster may have; "" = one of loopback.
 	Address string
 	Top     Top // the directory that the mounts show; LCFS_TEST_TOP overrides it
@@ -144,6 +146,11 @@ func Start(config Config) (*Cluster, error) {
 	}
 	for name, program := range config.Programs {
 		if err := errors.Join(disk.MkdirAll(filepath.Join(dir, "run")), c.SetProgram(name, program)); err != nil {
+			return c, err
+		}
+	}
+	for name, dirs := range config.Disks {
+		if err := errors.Join(disk.MkdirAll(filepath.Join(dir, "run")), c.SetDisks(name, dirs)); err != nil {
 			return c, err
 		}
 	}

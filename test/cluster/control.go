@@ -72,6 +72,22 @@ func (c *Cluster) UpLater(t testing.TB, args ...string) (up func() error) {
 	}
 }
 
+// SetDisks chooses the directories for the next starts of a chunkserver, and the fast ones among
+// them. Without dirs, the server has its directories below data again.
+func (c *Cluster) SetDisks(name string, dirs []string, fast ...string) error {
+	path, flags := filepath.Join(c.Dir, "run", name+".disks"), ""
+	if len(dirs) == 0 {
+		return os.Remove(path)
+	}
+	for _, dir := range dirs {
+		flags += "--disk=" + dir + "\n"
+	}
+	for _, dir := range fast {
+		flags += "--fast-disk=" + dir + "\n"
+	}
+	return os.WriteFile(path, []byte(flags), 0o644)
+}
+
 func (c *Cluster) faultPointPath(point string) string { return filepath.Join(c.Dir, "faults", point) }
 
 // Arm makes the next process that passes the fault point die there. The cluster needs

@@ -15,12 +15,17 @@ import (
 // freshMachines starts clean Debian machines, and installs the package on them.
 func freshMachines(t *testing.T, names ...string) []*machine.Machine {
 	t.Helper()
+	return freshMachinesWith(t, machine.Config{Names: names})
+}
+
+func freshMachinesWith(t *testing.T, config machine.Config) []*machine.Machine {
+	t.Helper()
 	if why := machine.Unavailable(); why != "" || testing.Short() {
 		t.Skip("whole machines are slow;", why)
 	}
 	t.Parallel()
 	deb := debianPackage(t)
-	machines := machine.Start(t, machine.Config{Names: names})
+	machines := machine.Start(t, config)
 	for _, m := range machines {
 		m.WriteFile(t, "/root/lcfs.deb", deb)
 		m.Run(t, "dpkg -i lcfs.deb")

@@ -70,6 +70,8 @@ var actions = []action{
 	{"call for help", 1, true, (*rig).callForHelp},
 	{"scrub", 1, false, (*rig).scrub},
 	{"restart a chunkserver", 1, false, (*rig).restartChunkserver},
+	{"restart with the disks in another order", 1, false, (*rig).reorderDisks},
+	{"restart without a disk", 2, true, (*rig).withholdDisk},
 	{"restart all chunkservers", 1, true, (*rig).restartChunkservers},
 	{"restart the leader", 2, false, (*rig).restartLeader},
 	{"pause the masters", 1, true, (*rig).pauseMasters},

@@ -6,9 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
+	"lcfs/internal/status"
 	"lcfs/test/heal"
 )
 
@@ -66,6 +68,59 @@ func (r *rig) hasFile(server, path string) bool {
 		_, err := os.Stat(filepath.Join(dir, path))
 		return err == nil
 	})
+}
+
+// reorderDisks restarts a chunkserver with its disks in a random order, which it keeps.
+func (r *rig) reorderDisks() {
+	name := chooseOne(r, r.listServers("chunkserver")...)
+	r.setDisks(name, -1)
+	r.restart(name)
+}
+
+// withholdDisk lets a chunkserver run without one of its disks for a while. Once the disk is back,
+// the administrator empties the quarantine, as the status advises.
+func (r *rig) withholdDisk() {
+	name := chooseOne(r, r.listServers("chunkserver")...)
+	defer r.excuse("", chunkservers-1)()
+	r.returned = append(r.returned, name)
+	r.setDisks(name, r.Rand.IntN(len(chunkDisks)))
+	r.restart(name)
+	r.awaitStatus("the missing disk", func(s *status.Cluster) bool {
+		return slices.ContainsFunc(s.Chunkservers, func(c status.Chunkserver) bool {
+			return string(c.ID) == name && len(c.Sick) == 1 && c.Sick[0].Missing
+		})
+	})
+	r.rest()
+	r.setDisks(name, -1)
+	r.restart(name)
+	r.settle(func() { r.checkHealth(nil) })
+	for _, dir := range r.listDisks(name) {
+		files, _ := filepath.Glob(dir + "/quarantine/*") // a valid pattern
+		for _, file := range files {
+			r.Must(os.RemoveAll(file))
+		}
+	}
+}
+
+// setDisks shuffles the disks for the next starts of a chunkserver. The one with the index away in
+// chunkDisks, if there is one, gives way to a bare mount point.
+func (r *rig) setDisks(name string, away int) {
+	var dirs []string
+	for i, d := range chunkDisks {
+		if dirs = append(dirs, r.dataDir(name)+d.ending); i == away {
+			dirs[i] = r.TempDir()
+		}
+	}
+	fast := dirs[0]
+	r.Rand.Shuffle(len(dirs), func(i, j int) { dirs[i], dirs[j] = dirs[j], dirs[i] })
+	r.note("  %s gets the disks %v", name, dirs)
+	r.Must(r.SetDisks(name, dirs, fast))
+}
+
+// isOnReturnedServer reports whether a file below data belongs to a server whose disk was away.
+func (r *rig) isOnReturnedServer(path string) bool {
+	dir := filepath.Dir(filepath.Dir(path))
+	return slices.Contains(r.returned, strings.TrimSuffix(filepath.Base(dir), filepath.Ext(dir)))
 }
 
 // restoreDisks undoes leaveFree.

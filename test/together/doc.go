@@ -2,7 +2,8 @@
 // chunkservers and two mounts. The second mount is far, and for every third seed the first one,
 // too: it lies behind a delay line, has no local chunkserver, and so prefetches and keeps a disk
 // cache (distance_test.go). Each chunkserver has three disks, of which one is fast and nearly full,
-// so replicas move all the time (disks_test.go).
+// so replicas move all the time. Servers restart with their disks in another order, and in a soak
+// with one of them away (disks_test.go).
 //
 // A further volume has two such mounts, programs and a model of its own, and most actions choose
 // between the two volumes. A third volume is created and destroyed meanwhile, and fills the disks

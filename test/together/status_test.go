@@ -150,6 +150,7 @@ var advice = []struct {
 	{`snapshot delete (.+)`, (*rig).deleteDamaged},
 	{`(snapshot schedule .+)`, func(r *rig, command string) { r.lcfs(strings.Fields(command)...) }},
 	{`key rotate`, func(r *rig, _ string) { r.lcfs("key", "rotate", "--mount", r.Mounts[0]) }},
+	{`key publish --volume \S+`, func(r *rig, _ string) { r.awaitPublishedKeyring() }},
 	{`verify MOUNTPOINT`, func(r *rig, _ string) { r.verify(r.Mounts[0]) }},
 	{`volume set (\S+) --snapshot-limit SIZE`, func(r *rig, v string) { r.lcfs("volume", "set", v, "--snapshot-limit=none") }},
 	{`backup FILE`, func(r *rig, _ string) { r.lcfs("backup", r.backupFile()); r.backup = nil }},
@@ -199,6 +200,16 @@ func (r *rig) follow(command string) {
 		}
 	}
 	r.Fatalf("the status advises 'lcfs %s', which the table advice lacks", command)
+}
+
+// awaitPublishedKeyring waits for the mounts' next heartbeats. The restore of the masters has
+// published the keyring already.
+func (r *rig) awaitPublishedKeyring() {
+	r.awaitStatus("the mounts to accept the keyring", func(s *status.Cluster) bool {
+		return !slices.ContainsFunc(s.Reasons, func(reason status.Reason) bool {
+			return strings.Contains(reason.Remedy, "key publish")
+		})
+	})
 }
 
 // acceptTwoMasters takes the setting back at once, so that two masters are never HEALTHY.

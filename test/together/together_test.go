@@ -91,7 +91,8 @@ type commons struct {
 	taken     int            // snapshots
 	backup    map[*rig]model // as of the newest backup; nil if there is none
 	restored  bool
-	passing   tree // the files of the passing volume; nil if there is none
+	returned  []string // the chunkservers of which a disk has been away
+	passing   tree     // the files of the passing volume; nil if there is none
 
 	mu      sync.Mutex
 	excuses []*excuse
@@ -111,7 +112,8 @@ func newRig(t *testing.T) *rig {
 	}
 	far := r.makeFarMachine(t, data)
 	r.CheckedCluster = heal.NewCheckedCluster(t, cluster.Config{Masters: masters, Chunkservers: chunkservers,
-		Replicas: leastReplicas, Data: data, Address: site.Address, Programs: far, Apart: isSoak()})
+		Replicas: leastReplicas, Data: data, Address: site.Address, Programs: far, Apart: isSoak(),
+		Set: []string{"disk-wait=1s"}})
 	if isSoak() {
 		r.makeLaptopGroup()
 	}
@@ -242,8 +244,9 @@ func (r *rig) deleteEverything() {
 	r.deleteOtherSnapshots()
 }
 
-// awaitEmptyDisks waits until no chunkserver has a replica. Only a restore may leave some in
-// quarantine. The servers empty their trash after a minute, for which only a soak waits.
+// awaitEmptyDisks waits until no chunkserver has a replica. Only a restore, or a disk that was
+// away, may leave some in quarantine. The servers empty their trash after a minute, for which only
+// a soak waits.
 func (r *rig) awaitEmptyDisks() {
 	places := []string{"chunks/*/*", "tmp/*"}
 	if isSoak() {
@@ -256,7 +259,8 @@ func (r *rig) awaitEmptyDisks() {
 				return errors.Join(err, fmt.Errorf("they have %v, and the status is %+v", found, s))
 			}
 		}
-		if found := cluster.ListQuarantined(r.dataDir("chunkserver-*")); len(found) > 0 && !r.restored {
+		found := slices.DeleteFunc(cluster.ListQuarantined(r.dataDir("chunkserver-*")), r.isOnReturnedServer)
+		if len(found) > 0 && !r.restored {
 			return fmt.Errorf("they have %v", found)
 		}
 		return nil
