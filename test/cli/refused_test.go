@@ -115,7 +115,7 @@ func refusedTokens(tokens map[string]string, expiry time.Time) []refusal {
 		{"mount @/free --join -",
 			"read the token: the input is empty; use '--join -' and paste it, or '--join @FILE'; 'lcfs token create' on a master prints a token, and 'lcfs key invite' an invitation for a mount", 0},
 		{"chunkserver --disk @/newer/chunkserver-1 --join " + tokens["chunkserver"],
-			"join the cluster: @/newer/chunkserver-1 belongs to lcfs://OTHER/chunkserver/chunkserver-1, not to lcfs://CLUSTER/chunkserver/; choose an empty directory with --disk, or leave out --join", 0},
+			"join the cluster: @/newer/chunkserver-1 belongs to lcfs://OTHER/chunkserver/chunkserver-1, not to lcfs://CLUSTER/chunkserver/chunkserver-1; choose an empty directory with --disk, or leave out --join", 0},
 		{"token create --role king --data-dir @/live/data",
 			"token create: --role is master, chunkserver or client; see 'lcfs token create --help'", 2},
 		{"set --data-dir @/live/data copies=1",

@@ -318,8 +318,9 @@ func TestDamageDuringCommit(t *testing.T) {
 	m := newModelStore(t, 6)
 	offset := m.findValue(1)
 	err := m.Write(func(b Batch) error {
-		defer m.flipBit(offset, 0)
-		return b.Put(m.keys[0], []byte("new"))
+		err := b.Put(m.keys[0], []byte("new"))
+		m.flipBit(offset, 0)
+		return err
 	})
 	if !errors.Is(err, ErrDamaged) || !m.hasUnpublishedCommit() {
 		t.Fatalf("the transaction ends with %v", err)
