@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/replicas"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
@@ -103,6 +104,16 @@ func testRemoveBesideMissingDisk(t *testing.T) {
 	}
 	if _, err := w.leader().admin.Remove(t.Context(), "cs-0", false); lcfs.KindOf(err) != lcfs.Invalid {
 		t.Fatalf("without force: %v", err)
+	}
+	w.stopServer(0)
+	w.servers[0].cfg.Disks = slices.DeleteFunc(w.servers[0].cfg.Disks, func(d string) bool { return d == dir })
+	w.start(0)
+	harness.Await(t, "the server without that disk", func() bool {
+		u := w.leader().servers.ListServers()["cs-0"].Usage
+		return u != nil && chunkservers.FailedDisks(u) == 0
+	})
+	if _, err := w.leader().admin.Remove(t.Context(), "cs-0", false); lcfs.KindOf(err) != lcfs.Invalid {
+		t.Fatalf("without force, after the disk has left the settings: %v", err)
 	}
 	if r, err := w.leader().admin.Remove(t.Context(), "cs-0", true); err != nil || r.Lost != 1 {
 		t.Errorf("with force: %v, %v", r, err)

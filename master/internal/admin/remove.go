@@ -7,7 +7,6 @@ import (
 
 	"lcfs/internal/units"
 	"lcfs/master/internal/access"
-	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -76,7 +75,7 @@ type replicaCount struct {
 	all      uint64 // chunks with a replica on the server
 	lost     uint64 // chunks that can be read with the server, and never without it
 	stranded uint64 // chunks that can be read without it only if a dead server comes back
-	away     uint64 // unreadable chunks that may lie on a missing or failed disk of the server
+	away     uint64 // unreadable chunks that may lie on a disk which the server once had
 	coded    bool   // some lost chunks have shards
 }
 
@@ -95,7 +94,7 @@ func (n replicaCount) refuseLoss(id lcfs.ServerID) error {
 		return lcfs.Errorf(op, lcfs.Invalid, why, id, units.Count(n.lost, "chunk")).
 			WithRemedy("bring it back and drain it, or lose their files with --force")
 	case n.away > 0:
-		return lcfs.Errorf(op, lcfs.Invalid, "a missing or failed disk of %s may have the only replica of %s", id,
+		return lcfs.Errorf(op, lcfs.Invalid, "a disk that %s has lost may have the only replica of %s", id,
 			units.Count(n.away, "chunk")).WithRemedy("start it with that disk, or lose their files with --force")
 	case n.stranded > 0:
 		return lcfs.Errorf(op, lcfs.Invalid, "without %s, %s would depend on dead chunkservers", id,
@@ -116,8 +115,6 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (n replicaCount) {
 	with := func(r *state.Replica) bool { return r.Has() && !left[r.Server] }
 	without := func(r *state.Replica) bool { return with(r) && r.Server != id }
 	liveWithout := func(r *state.Replica) bool { return without(r) && !dead[r.Server] }
-	usage := l.Servers.ListServers()[id].Usage
-	mayLackDisk := usage == nil || chunkservers.FailedDisks(usage) > 0
 	for after, more := lcfs.ChunkID(0), true; more; {
 		var page []state.Chunk
 		l.Term.View(func(v *state.View) { page = v.ChunksOn(id, after, term.PageSize) })
@@ -129,7 +126,7 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (n replicaCount) {
 				continue
 			}
 			isUnreadable := c.Length > 0 && !c.IsHeld() && c.Margin(with) < 0
-			if mayLackDisk && isUnreadable {
+			if isUnreadable {
 				n.all, n.away = n.all+1, n.away+1
 				continue
 			}
