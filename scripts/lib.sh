@@ -293,6 +293,19 @@ running() {
   readlink -q "/proc/$1/exe" >/dev/null && args=$(tr '\0' ' ' 2>/dev/null <"/proc/$1/cmdline") && [[ -z $args || $args == *lcfs* ]]
 }
 
+# identify PID prints the id of a process and the time of its start. No later process has both.
+identify() { echo "$1 $(sed 's/.*) //' "/proc/$1/stat" 2>/dev/null | cut -d ' ' -f 20)"; }
+
+# pid_of FILE prints the process id in a file NAME.pid of a cluster. It prints "none" if the file is missing, or if
+# NAME.start shows that the process has ended: the kernel may have given its id to another one.
+pid_of() {
+  local pid noted
+  pid=$(cat "$1" 2>/dev/null) || true
+  noted=$(cat "${1%.pid}.start" 2>/dev/null) || true
+  [ "${noted% *}" != "$pid" ] || [ "$noted" = "$(identify "$pid")" ] || pid=''
+  echo "${pid:-none}"
+}
+
 # closing PID tells whether this process has ended but may still have files open: the kernel closes them last, one by one.
 closing() {
   local tasks=("/proc/$1/task"/*)

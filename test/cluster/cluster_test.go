@@ -200,3 +200,27 @@ func (c *Cluster) join(t *testing.T, token string) {
 	}
 	_ = cmd.Wait() // killed
 }
+
+// TestDownSparesOtherProcess: a server has died, and another process of lcfs has got its id.
+func TestDownSparesOtherProcess(t *testing.T) {
+	root, err := sourceTree()
+	other := exec.Command("sleep", "600")
+	other.Args[0] = "lcfs"
+	if err := errors.Join(err, other.Start()); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _, _ = other.Process.Kill(), other.Wait() }() // the error is the signal
+	c, pid := &Cluster{Dir: t.TempDir()}, other.Process.Pid
+	name := filepath.Join(c.Dir, "run", "master-1")
+	if err := errors.Join(os.Mkdir(filepath.Dir(name), 0o755), os.WriteFile(name+".pid", fmt.Appendln(nil, pid), 0o644),
+		os.WriteFile(name+".start", fmt.Appendln(nil, pid, 1), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	if c.Running("master-1") {
+		t.Error("the server counts as running")
+	}
+	out, err := exec.Command(filepath.Join(root, "scripts", "cluster-down"), "--dir", c.Dir).CombinedOutput()
+	if err != nil || checkEnded(pid) == nil {
+		t.Errorf("cluster-down has ended the other process, or failed: %v, %s", err, out)
+	}
+}

@@ -229,7 +229,9 @@ func (c *Cluster) KillAll(t testing.TB) {
 		t.Fatalf("no processes, %v", err)
 	}
 	for _, name := range files {
-		KillProcess(c.pidOf(t, strings.TrimSuffix(filepath.Base(name), ".pid")))
+		if name = strings.TrimSuffix(filepath.Base(name), ".pid"); !c.hasLostID(name, c.pidOf(t, name)) {
+			KillProcess(c.pidOf(t, name))
+		}
 	}
 }
 
@@ -237,7 +239,15 @@ func (c *Cluster) KillAll(t testing.TB) {
 func (c *Cluster) Running(name string) bool {
 	b, err := os.ReadFile(filepath.Join(c.Dir, "run", name+".pid"))
 	pid, _ := strconv.Atoi(strings.TrimSpace(string(b)))
-	return err == nil && checkEnded(pid) != nil
+	return err == nil && checkEnded(pid) != nil && !c.hasLostID(name, pid)
+}
+
+// hasLostID reports whether the named process has ended, so that another one may have its id. It is
+// pid_of in scripts/lib.sh.
+func (c *Cluster) hasLostID(name string, pid int) bool {
+	b, _ := os.ReadFile(filepath.Join(c.Dir, "run", name+".start")) // a test may have started the process
+	id, start, _ := strings.Cut(strings.TrimSuffix(string(b), "\n"), " ")
+	return id == strconv.Itoa(pid) && start != startOf(pid)
 }
 
 func checkEnded(pid int) error {
