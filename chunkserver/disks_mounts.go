@@ -1,25 +1,18 @@
 package chunkserver
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-
-	"golang.org/x/sys/unix"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/internal/mountpoint"
 	"lcfs/pkg/disk"
 )
 
 // mountsFile is a note with a JSON object: the mount point that each directory had as a disk.
 const mountsFile = "mounts"
-
-// systemDirs lie on the system's disk, or on filesystems that hold mount points.
-var systemDirs = []string{"/usr", "/var", "/var/lib", "/home", "/opt", "/srv", "/mnt", "/media", "/run", "/tmp"}
 
 // IsNewDisk reports whether Run would make dir a disk of the server. That holds for an empty or
 // missing directory, unless it may be the bare mount point of a disk that is away.
@@ -30,35 +23,32 @@ func (c *Config) IsNewDisk(dir string) bool {
 
 // hasOwnFilesystem reports whether a disk is mounted for dir, at dir or above it.
 func (c *Config) hasOwnFilesystem(dir string) bool {
-	device, point := findDevice(dir), findMountPoint(dir)
-	if device == findDevice("/") {
+	device, point := mountpoint.FindDevice(dir), mountpoint.Find(dir)
+	if device == mountpoint.FindDevice("/") {
 		return false
 	}
-	if point == resolveLinks(dir) {
+	if point == mountpoint.ResolveLinks(dir) {
 		return true
 	}
 	wasFurtherDown := c.ListUnmountedDisks()[dir] != ""
 	isListedAndAway := c.CheckMounted != nil && c.CheckMounted(dir) != nil
-	if wasFurtherDown || isListedAndAway {
+	if wasFurtherDown || isListedAndAway || mountpoint.IsOnSystemDisk(dir) {
 		return false
 	}
-	taken := slices.Clone(systemDirs)
+	var taken []string
 	for _, other := range c.Disks {
-		for at := resolveLinks(other); other != dir && at != filepath.Dir(at); at = filepath.Dir(at) {
+		for at := mountpoint.ResolveLinks(other); other != dir && at != filepath.Dir(at); at = filepath.Dir(at) {
 			taken = append(taken, at)
 		}
 	}
-	return !slices.ContainsFunc(taken, func(path string) bool { return findDevice(path) == device })
+	return !slices.ContainsFunc(taken, func(path string) bool { return mountpoint.FindDevice(path) == device })
 }
 
 // ListUnmountedDisks returns the directories that were disks of the server at its last start, and
 // whose filesystems are not mounted now, with their mount points. They need not be among c.Disks.
 func (c *Config) ListUnmountedDisks() map[string]string {
 	points := readMountPoints(c.Disks)
-	maps.DeleteFunc(points, func(dir, noted string) bool {
-		above := strings.TrimSuffix(findMountPoint(dir), "/") + "/"
-		return noted == above || !strings.HasPrefix(noted, above)
-	})
+	maps.DeleteFunc(points, func(dir, noted string) bool { return !mountpoint.IsUnmounted(dir, noted) })
 	return points
 }
 
@@ -85,37 +75,9 @@ func formatMountPoints(disks []string, unusable map[string]store.Sick) []byte {
 	for _, dir := range disks {
 		points[dir] = noted[dir]
 		if !unusable[dir].Failed {
-			points[dir] = findMountPoint(dir)
+			points[dir] = mountpoint.Find(dir)
 		}
 	}
 	b, _ := json.Marshal(points) // strings always marshal
 	return b
-}
-
-// findMountPoint returns the top of the filesystem on which a path lies, or would lie.
-func findMountPoint(path string) string {
-	point, device := resolveLinks(path), findDevice(path)
-	for point != "/" && findDevice(filepath.Dir(point)) == device {
-		point = filepath.Dir(point)
-	}
-	return point
-}
-
-// resolveLinks returns the full path, without symbolic links in the part that exists.
-func resolveLinks(path string) string {
-	path, _ = filepath.Abs(path) // fails only without a working directory
-	real, _ := filepath.EvalSymlinks(path)
-	if _, err := os.Stat(path); err != nil && path != filepath.Dir(path) {
-		real = filepath.Join(resolveLinks(filepath.Dir(path)), filepath.Base(path))
-	}
-	return cmp.Or(real, path)
-}
-
-// findDevice returns the filesystem on which a path lies, or would lie.
-func findDevice(path string) uint64 {
-	var st unix.Stat_t
-	for unix.Stat(path, &st) != nil && path != filepath.Dir(path) {
-		path = filepath.Dir(path)
-	}
-	return st.Dev
 }

@@ -46,7 +46,8 @@ var layers = []struct {
 		"internal/allowance", "internal/clustersetting", "internal/election", "internal/when",
 		"internal/slots"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait", "internal/units",
-		"internal/version", "internal/retention", "internal/undoplan", "internal/platform"}, sealed: true},
+		"internal/version", "internal/retention", "internal/undoplan", "internal/platform",
+		"internal/mountpoint"}, sealed: true},
 }
 
 func commandFolders(names ...string) (folders []string) {

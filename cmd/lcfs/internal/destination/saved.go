@@ -39,6 +39,9 @@ type Saved struct {
 	Every   Period `toml:"every"`
 	Lock    Period `toml:"lock"`
 	Limit   Rate   `toml:"limit"`
+	// MountPoint is the top of the filesystem that a directory had when it was added. It is absent
+	// for "/", and in the files of 0.5.
+	MountPoint string `toml:"mount-point,omitempty"`
 	// ReadBack is absent in the files of 0.4.
 	ReadBack *Period `toml:"read-back,omitempty"`
 }

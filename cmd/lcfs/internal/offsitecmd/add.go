@@ -109,9 +109,10 @@ func (a *addition) addDestination(ctx context.Context, s destination.Saved) erro
 		}
 	}
 	a.claim.FirstKeep, _ = retention.Parse(known.Keep) // zero if the masters know none
-	if err := cmp.Or(settings.MakeAbsolute(&j.DataDir), a.claimDestination(ctx, j)); err != nil {
+	if err := cmp.Or(settings.MakeAbsolute(&j.DataDir), a.claimDestination(ctx, j, isNew)); err != nil {
 		return err
 	}
+	j.noteMountPoint()
 	// The masters come first: they report a schedule that no machine has saved, not the reverse.
 	q := &wire.RecordOffsiteRequest{Adds: true, Every: int64(j.Every), Keep: a.keep.String(), Begins: a.begins,
 		Check: &wire.OffsiteLosses{IsEmpty: a.begins}}
@@ -134,18 +135,27 @@ func (a *addition) addDestination(ctx context.Context, s destination.Saved) erro
 
 // adoptSchedule takes the period that another machine has given the destination, if there is one.
 func (j *job) adoptSchedule(ctx context.Context) error {
+	o, err := j.fetchRecord(ctx)
+	if o.Every() > 0 {
+		j.Every = destination.Period(o.Every())
+	}
+	return err
+}
+
+// fetchRecord returns the destination as the status has it, or the zero value.
+func (j *job) fetchRecord(ctx context.Context) (status.Offsite, error) {
 	b, err := membership.FetchStatus(ctx, j.admin, false)
 	if err != nil {
-		return wire.FromStatus(err)
+		return status.Offsite{}, wire.FromStatus(err)
 	}
 	var s status.Cluster
 	err = json.Unmarshal(b, &s)
 	for _, o := range s.Offsite {
-		if o.Address == j.Address && o.Every() > 0 {
-			j.Every = destination.Period(o.Every())
+		if o.Address == j.Address {
+			return o, err
 		}
 	}
-	return err
+	return status.Offsite{}, err
 }
 
 func (a *addition) askQuestions(ctx context.Context, isNew, locksLonger bool) error {
@@ -160,12 +170,19 @@ func (a *addition) askQuestions(ctx context.Context, isNew, locksLonger bool) er
 		"and the provider charges for it.", units.RoughDuration(2*time.Duration(a.lock))))
 }
 
-func (a *addition) claimDestination(ctx context.Context, j *job) (err error) {
+func (a *addition) claimDestination(ctx context.Context, j *job, isNew bool) (err error) {
 	asking, cancel := cli.WithPatience(ctx)
 	defer cancel()
 	if a.claim.Owner, err = offsite.FetchOwner(asking, j.admin); err != nil {
 		return err
 	}
+	var absent error
+	if !isNew && j.IsDirectory() {
+		if absent, err = j.findAbsentDisk(ctx); err != nil {
+			return err
+		}
+	}
+	a.claim.Create = a.claim.Create && absent == nil
 	d, err := j.open(ctx, a.claim.Create)
 	if err == nil {
 		err = d.List(ctx, offsite.PartialFolder, func(offsite.File) error { return nil })
@@ -174,11 +191,11 @@ func (a *addition) claimDestination(ctx context.Context, j *job) (err error) {
 		a.versions, err = bucket.Try(ctx, d, j.Lock > 0)
 	}
 	if err != nil {
-		return err
+		return cmp.Or(absent, err)
 	}
 	if a.begins, a.keep, err = offsite.ClaimDestination(ctx, d, a.claim); lcfs.KindOf(err) == lcfs.NotFound {
-		return lcfs.WithRemedy(errors.New("the destination is empty"), "check that its disk is mounted, or begin anew with %s",
-			cli.QuoteCommand("lcfs offsite add", j.Address))
+		return cmp.Or(absent, lcfs.WithRemedy(errors.New("the destination is empty"),
+			"check that its disk is mounted, or begin anew with %s", cli.QuoteCommand("lcfs offsite add", j.Address)))
 	}
 	if err == nil {
 		a.warnOfDroppedLock(ctx, j, d)
