@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -94,8 +95,28 @@ func (v *Volume) listMemberMounts(ctx context.Context) ([]*wire.Place, error) {
 	if !v.session.Welcome().Members {
 		return nil, nil
 	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go v.cancelIfSuspended(ctx, cancel)
 	r, err := v.session.Members(ctx)
+	if err != nil && errors.Is(context.Cause(ctx), errKeysSuspended) {
+		return nil, errKeysSuspended
+	}
 	return r.GetPlaces(), err
+}
+
+var errKeysSuspended = lcfs.Errorf("list the members", lcfs.Busy, "the operator has suspended the volume").
+	WithRemedy("to shut a member out, first run 'lcfs server remove CLIENT' on a master, with its client from " +
+		"'lcfs status --json'; then resume the volume, and run 'lcfs key remove' here")
+
+// cancelIfSuspended ends a call that would wait for the operator. It does not look at once, since
+// the mount hears of a resume a moment after the operator's command.
+func (v *Volume) cancelIfSuspended(ctx context.Context, cancel context.CancelCauseFunc) {
+	for wait.Sleep(ctx, 2*time.Second) == nil {
+		if v.session.Suspension() != nil {
+			cancel(errKeysSuspended)
+		}
+	}
 }
 
 func placeOf(p *wire.Place) Place {

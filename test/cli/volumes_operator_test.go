@@ -114,6 +114,10 @@ func suspendUnderProgram(t *testing.T, h *home, point string) {
 	if out := h.run(t, "status"); !strings.Contains(out, "suspended since") || len(done) > 0 {
 		t.Errorf("%d programs have gone on, and the status is %s", len(done), out)
 	}
+	for _, command := range [][]string{{"key", "list"}, {"key", "remove", "culprit"}} {
+		h.says(t, h.command(append(command, "--mount", point)...), 1, "first run 'lcfs server remove CLIENT'")
+	}
 	h.run(t, "volume", "set", "hr", "--resume")
+	h.run(t, "key", "list", "--mount", point)
 	must(t, <-done)
 }
