@@ -236,6 +236,12 @@ func (c *controlStream) usage() *wire.Usage {
 	for _, d := range u.Sick {
 		out.Sick = append(out.Sick, &wire.SickDisk{Dir: d.Dir, Why: d.Why, Failed: d.Failed, Missing: d.Missing})
 	}
+	for _, d := range u.Disks {
+		if d.Full || d.RecentDamages > 0 {
+			out.Warnings = append(out.Warnings,
+				&wire.DiskWarning{Dir: d.Dir, Full: d.Full, Damaged: uint64(d.RecentDamages)})
+		}
+	}
 	return out
 }
 

@@ -99,7 +99,7 @@ func testRemoveBesideMissingDisk(t *testing.T) {
 	harness.Await(t, "the loss", func() bool { return w.leader().replicas.Damaged() == 1 })
 	var scrubbed *wire.ScrubProgress
 	err := w.leader().replicas.Scrub(t.Context(), func(p *wire.ScrubProgress) error { scrubbed = p; return nil })
-	if err != nil || scrubbed.Unreachable != 1 {
+	if err != nil || scrubbed.Damaged != 1 {
 		t.Errorf("a scrub finds %v, %v", scrubbed, err)
 	}
 	if _, err := w.leader().admin.Remove(t.Context(), "cs-0", false); lcfs.KindOf(err) != lcfs.Invalid {

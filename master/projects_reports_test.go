@@ -66,7 +66,7 @@ func testProjectReports(t *testing.T) {
 	if !slices.EqualFunc(s.Projects, ids, func(p status.Project, id lcfs.ProjectID) bool { return p.ID == id }) {
 		t.Fatalf("the status has %d projects, want %d in order", len(s.Projects), len(ids))
 	}
-	if s.Health != before.Health || len(s.Reasons) != len(before.Reasons) {
+	if s.Health != before.Health || len(s.Reasons) != len(before.Reasons)+1 || findCall(m, `"films" uses 100 %`) == nil {
 		t.Errorf("%s because %v, and without projects %s because %v", s.Health, s.Reasons, before.Health, before.Reasons)
 	}
 	now := onThePage(t, m)

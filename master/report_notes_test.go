@@ -25,13 +25,13 @@ func testNotesOfWatchers(t *testing.T) {
 		t.Helper()
 		conn := mustGet(memnet.Of(t).DialMaster(m.Addr(), identity))
 		defer conn.Close()
-		q := &wire.ShareNoteRequest{Note: &wire.Note{Told: []byte(told)}, Failing: identity == a}
+		q := &wire.ShareNoteRequest{Note: &wire.Note{Told: []byte(told), ForMasters: []byte("!")}, Failing: identity == a}
 		if identity != ownMaster {
 			q.Server = new("master-1")
 		}
 		var got []string
 		for _, n := range mustGet(wire.NewAdminClient(conn).ShareNote(t.Context(), q)).Notes {
-			got = append(got, fmt.Sprintf("%s %s %t", n.Server, n.Told, n.Earlier))
+			got = append(got, fmt.Sprintf("%s %s%s %t", n.Server, n.Told, n.ForMasters, n.Earlier))
 		}
 		if strings.Join(got, ", ") != want {
 			t.Errorf("%s gets %q, want %q", told, got, want)
@@ -48,4 +48,40 @@ func testNotesOfWatchers(t *testing.T) {
 	}
 	time.Sleep(4 * time.Minute)
 	share(b, "B", "")
+}
+
+// TestDeadWatcher: even a later leader misses a watcher, until the operator turns that off.
+func TestDeadWatcher(t *testing.T) { inVirtualTime(t, testDeadWatcher) }
+
+func testDeadWatcher(t *testing.T) {
+	c := testConfig(t)
+	m, stop := startNew(t, c)
+	share := func(q *wire.ShareNoteRequest) { mustGet(dialOperator(t, m).ShareNote(t.Context(), q)) }
+	wantMissed := func(want bool) {
+		t.Helper()
+		time.Sleep(5 * time.Minute)
+		if r := findCall(m, "the watcher on the machine of master-1 does not run"); (r != nil) != want {
+			t.Fatalf("got %+v, want a reason: %t", r, want)
+		}
+	}
+	share(&wire.ShareNoteRequest{}) // a watcher of 0.5 would not say when it is turned off
+	wantMissed(false)
+	share(&wire.ShareNoteRequest{Role: uint32(lcfs.RoleMaster)})
+	time.Sleep(10 * time.Second)
+	stop()
+	m, _ = start(t, c)
+	wantMissed(true)
+	awaitEventKind(t, m, "watcher-silent")
+	share(&wire.ShareNoteRequest{Ends: true})
+	wantMissed(false)
+}
+
+// findCall returns a reason with these words that calls for help, or nil.
+func findCall(m *Master, words string) *status.Reason {
+	for _, r := range m.leading.Load().reporter.Status().Reasons {
+		if r.CallsForHelp() && strings.Contains(r.What, words) {
+			return &r
+		}
+	}
+	return nil
 }

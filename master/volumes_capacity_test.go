@@ -111,7 +111,8 @@ func testHeaviestVolumeStopsFirst(t *testing.T) {
 	mustWriteNow("beside a full volume", first, payroll)
 	s := l.reporter.Status()
 	for h, want := range map[*household]int{first: 0, payroll: 0, builds: 1} {
-		if told := fmt.Sprint(report.Confine(m.self, s, h.volume).Reasons); strings.Count(told, "metadata") != want {
+		told := fmt.Sprint(report.Confine(m.self, s, h.volume).Reasons)
+		if strings.Count(told, "no space") != want || strings.Contains(told, "metadata") != (want > 0) {
 			t.Errorf("volume %d is told %s", h.volume, told)
 		}
 	}

@@ -120,6 +120,22 @@ groups:
             Add disks or chunkservers, or delete files and snapshots that you have made. Before disks are full, the oldest snapshots go that
             were taken by themselves.
 
+      - alert: LcfsZoneFull
+        expr: max by (zone) (lcfs_cluster_zone_full) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The zone {{ $labels.zone }} is full"
+          description: New chunks may lie in only one zone. Add a disk or a chunkserver there, or delete files.
+
+      - alert: LcfsChunksInOneZone
+        expr: max by (zone) (lcfs_cluster_zone_only_bytes) > 0
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanize1024 }}B lie only in the zone {{ $labels.zone }}"
+          description: The loss of that zone would destroy files. 'lcfs status' says whether the other zones are away or full.
+
       # the share of each quota that a project uses
       - record: lcfs:project_fill:ratio
         expr: max by (project, label) (lcfs_cluster_project_used_bytes / lcfs_cluster_project_limit_bytes)

@@ -32,6 +32,8 @@ type Cluster struct {
 	Repair       Repair        `json:"recopies"`
 	Balance      Balance       `json:"balance"`
 	Coding       Coding        `json:"coding"`
+	Zones        []Zone        `json:"zones,omitempty"`   // by name; none if the cluster has only one
+	Watchers     []Watcher     `json:"watchers,omitzero"` // by server; nil: no leader of 0.6 or later
 	Snapshots    Snapshots     `json:"snapshots"`
 	Backups      Backups       `json:"backups"`
 	Offsite      []Offsite     `json:"offsite"`
@@ -85,14 +87,20 @@ func (c *Cluster) Leader() lcfs.ServerID {
 	return ""
 }
 
-// Reason is one finding that the operator should know, with its remedy.
-type Reason struct {
-	Health string        `json:"health"` // the level that follows from the finding; Healthy for a mere hint
-	Server lcfs.ServerID `json:"server,omitempty"`
-	Disk   string        `json:"disk,omitempty"`
-	Volume string        `json:"volume,omitempty"` // a further one; the finding is a mere hint then
-	What   string        `json:"what"`
-	Remedy string        `json:"remedy"`
+// FindAbsentServers returns the members that do not work now, and so report nothing.
+func (c *Cluster) FindAbsentServers() map[lcfs.ServerID]bool {
+	absent := map[lcfs.ServerID]bool{}
+	for _, m := range c.Masters {
+		if !m.Alive {
+			absent[m.ID] = true
+		}
+	}
+	for _, s := range c.Chunkservers {
+		if s.State == Dead || s.State == Suspect || s.State == Unknown {
+			absent[s.ID] = true
+		}
+	}
+	return absent
 }
 
 // Chunks counts the chunks of the volume.
@@ -173,6 +181,33 @@ type Balance struct {
 	To      []lcfs.ServerID `json:"to"`
 	Bytes   int64           `json:"left_bytes"`   // an estimate
 	Seconds int64           `json:"seconds_left"` // 0: unknown
+}
+
+// Zone is the condition of one zone.
+type Zone struct {
+	Name string `json:"name"`
+	// Chunks and Bytes count the chunks that want several replicas, and have all in this zone.
+	Chunks  uint64 `json:"only_here_chunks"`
+	Bytes   uint64 `json:"only_here_bytes"`
+	Counted bool   `json:"counted"`  // false: a chunkserver or room has come since the last count
+	HasRoom bool   `json:"has_room"` // for the chunks that lie only in another zone
+	Full    bool   `json:"full"`     // chunkservers work there, but none has that room
+}
+
+// The states of a Watcher.
+const (
+	Watching = "watching"
+	Failing  = "failing" // its last message was not delivered
+	Silent   = "silent"  // it has not asked for the status for some minutes
+)
+
+// Watcher is the process of 'lcfs notify' on the machine of a server.
+type Watcher struct {
+	Server lcfs.ServerID `json:"server"`
+	State  string        `json:"state"`
+	// IsRemembered says that the watcher tells the masters when it is turned off, so they can miss
+	// it.
+	IsRemembered bool `json:"-"`
 }
 
 // JoinIDs lists the names of servers with commas.

@@ -13,6 +13,8 @@
 //	Chunkserver  master/internal/chunkservers/status.go
 //	their hosts  master/internal/local/hosts.go
 //	Space        master/internal/replicas/freespace_status.go
+//	Zone         master/internal/replicas/spread.go
+//	Watcher      master/internal/report/notes.go
 //	Mount        master/internal/mounts/status.go
 //	Project      master/internal/projects/projects.go
 //	Reason       master/internal/report/health.go

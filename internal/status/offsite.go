@@ -32,6 +32,14 @@ type Offsite struct {
 	LacksReadBack bool   `json:"lacks_read_back,omitempty"` // 0.4 has saved the bucket
 }
 
+// DescribeFailedRun returns the finding for Error. Releases up to 0.5 have the same words.
+func (o *Offsite) DescribeFailedRun() string {
+	return "the last offsite run to " + o.Address + " has failed"
+}
+
+// OffsiteRunTopic, followed by an address, is the Topic of a failed run.
+const OffsiteRunTopic = "the offsite run to "
+
 // HasLosses reports whether the destination has lost something that needs attention.
 func (o *Offsite) HasLosses() bool { return o.LostFiles > 0 || o.DamagedCopies > 0 }
 

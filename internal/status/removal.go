@@ -35,7 +35,7 @@ func (c *Cluster) ListPlacements() (all []Placement) {
 	}
 	for _, m := range c.Masters {
 		state := Dead
-		if m.Alive || m.Unreachable {
+		if m.MayRun() {
 			state = Alive
 		}
 		all = append(all, Placement{m.ID, lcfs.RoleMaster, m.Host, cutPort(m.Addr), state})

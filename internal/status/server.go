@@ -22,11 +22,19 @@ type Master struct {
 	AwaitsThird bool `json:"awaits_third,omitempty"`
 	// Unreachable says that the master runs, but connections to Addr fail. Alive is false then.
 	Unreachable bool `json:"unreachable"`
+	// Stalled says that Addr accepts connections, but the master does not answer there, or stores
+	// no changes. Alive is false then.
+	Stalled bool `json:"stalled,omitempty"`
+	// CannotStart says why the master, which runs, could not start again.
+	CannotStart string `json:"cannot_start,omitempty"`
 	Build
 	Disk
 	Parted
 	Certificate
 }
+
+// MayRun reports whether the master's process may exist, whether or not it works.
+func (m *Master) MayRun() bool { return m.Alive || m.Unreachable || m.Stalled }
 
 // Port returns the port of the master's address.
 func (m *Master) Port() string {
@@ -86,6 +94,7 @@ type Chunkserver struct {
 	Fast        *FastDisks    `json:"fast_disks,omitempty"`
 	Overdue     *OverdueScrub `json:"overdue_scrub,omitempty"`
 	Quarantined uint64        `json:"quarantined,omitempty"` // bytes of Used that are in quarantine
+	Warnings    []DiskWarning `json:"disk_warnings,omitempty"`
 	Build
 	Certificate
 
@@ -120,6 +129,14 @@ type SickDisk struct {
 	Failed  bool   `json:"failed"`            // the disk stays out until the operator repairs it
 	Missing bool   `json:"missing,omitempty"` // Failed, because the server has started without the disk
 	Why     string `json:"why"`
+}
+
+// DiskWarning is about a disk of a chunkserver that has not failed.
+type DiskWarning struct {
+	Dir  string `json:"dir"`
+	Full bool   `json:"full,omitempty"` // the disk has no room for another chunk
+	// Damaged counts the replicas that were found damaged there. It is 0 a day after the last one.
+	Damaged uint64 `json:"damaged,omitempty"`
 }
 
 // Certificate is the last certificate that a server or mount has shown to the leader. The zero

@@ -121,7 +121,7 @@ func (c *Cluster) listRunning() (all []process) {
 	}
 	for _, leads := range []bool{false, true} {
 		for i := range c.Masters {
-			if m := &c.Masters[i]; m.Leader == leads && (m.Alive || m.Unreachable) {
+			if m := &c.Masters[i]; m.Leader == leads && m.MayRun() {
 				all = append(all, process{&m.Build, string(m.ID), m.Host, "lcfs-master"})
 			}
 		}

@@ -8259,6 +8259,7 @@ type Usage struct {
 	FastUsed       uint64                 `protobuf:"varint,13,opt,name=fast_used,json=fastUsed,proto3" json:"fast_used,omitempty"`
 	FastSeconds    uint64                 `protobuf:"varint,14,opt,name=fast_seconds,json=fastSeconds,proto3" json:"fast_seconds,omitempty"` // of the fast disks; how far back they reach
 	Quarantined    uint64                 `protobuf:"varint,15,opt,name=quarantined,proto3" json:"quarantined,omitempty"`                    // bytes in the quarantine folders
+	Warnings       []*DiskWarning         `protobuf:"bytes,16,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	Sick           []*SickDisk            `protobuf:"bytes,6,rep,name=sick,proto3" json:"sick,omitempty"`
 	Disks          uint32                 `protobuf:"varint,7,opt,name=disks,proto3" json:"disks,omitempty"`
 	Resting        uint64                 `protobuf:"varint,8,opt,name=resting,proto3" json:"resting,omitempty"`
@@ -8380,6 +8381,13 @@ func (x *Usage) GetQuarantined() uint64 {
 	return 0
 }
 
+func (x *Usage) GetWarnings() []*DiskWarning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 func (x *Usage) GetSick() []*SickDisk {
 	if x != nil {
 		return x.Sick
@@ -8401,6 +8409,67 @@ func (x *Usage) GetResting() uint64 {
 	return 0
 }
 
+// DiskWarning is about a disk that still works. damaged: the replicas that were found damaged there lately
+type DiskWarning struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dir           string                 `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
+	Full          bool                   `protobuf:"varint,2,opt,name=full,proto3" json:"full,omitempty"`
+	Damaged       uint64                 `protobuf:"varint,3,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskWarning) Reset() {
+	*x = DiskWarning{}
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskWarning) ProtoMessage() {}
+
+func (x *DiskWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskWarning.ProtoReflect.Descriptor instead.
+func (*DiskWarning) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *DiskWarning) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *DiskWarning) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
+}
+
+func (x *DiskWarning) GetDamaged() uint64 {
+	if x != nil {
+		return x.Damaged
+	}
+	return 0
+}
+
 type SickDisk struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Dir           string                 `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
@@ -8413,7 +8482,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8425,7 +8494,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8438,7 +8507,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -8482,7 +8551,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8494,7 +8563,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8507,7 +8576,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -8555,7 +8624,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8567,7 +8636,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8580,7 +8649,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -8609,7 +8678,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8621,7 +8690,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8634,7 +8703,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -8684,7 +8753,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8696,7 +8765,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8709,7 +8778,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Order) GetId() uint64 {
@@ -8913,7 +8982,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8925,7 +8994,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8938,7 +9007,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -8986,7 +9055,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8998,7 +9067,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9011,7 +9080,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -9034,7 +9103,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9046,7 +9115,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9059,7 +9128,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -9093,7 +9162,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9105,7 +9174,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9118,7 +9187,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -9150,7 +9219,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9162,7 +9231,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9175,7 +9244,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -9238,7 +9307,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9250,7 +9319,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9263,7 +9332,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -9299,7 +9368,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9311,7 +9380,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9324,7 +9393,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -9351,7 +9420,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9363,7 +9432,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9376,7 +9445,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -9399,7 +9468,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9411,7 +9480,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9424,7 +9493,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -9502,14 +9571,17 @@ type ShareNoteRequest struct {
 	Note    *Note                  `protobuf:"bytes,1,opt,name=note,proto3" json:"note,omitempty"`
 	Failing bool                   `protobuf:"varint,2,opt,name=failing,proto3" json:"failing,omitempty"` // the caller's last message was not delivered
 	// The server on the caller's machine; "": none. The first master that gets the request sets the field.
-	Server        *string `protobuf:"bytes,3,opt,name=server,proto3,oneof" json:"server,omitempty"`
+	Server *string `protobuf:"bytes,3,opt,name=server,proto3,oneof" json:"server,omitempty"`
+	// The role of the server for which the watcher was set up. If `server` has it, the masters remember the watcher.
+	Role          uint32 `protobuf:"varint,4,opt,name=role,proto3" json:"role,omitempty"`
+	Ends          bool   `protobuf:"varint,5,opt,name=ends,proto3" json:"ends,omitempty"` // the operator has turned the watcher off
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShareNoteRequest) Reset() {
 	*x = ShareNoteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9521,7 +9593,7 @@ func (x *ShareNoteRequest) String() string {
 func (*ShareNoteRequest) ProtoMessage() {}
 
 func (x *ShareNoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9534,7 +9606,7 @@ func (x *ShareNoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareNoteRequest.ProtoReflect.Descriptor instead.
 func (*ShareNoteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ShareNoteRequest) GetNote() *Note {
@@ -9558,6 +9630,20 @@ func (x *ShareNoteRequest) GetServer() string {
 	return ""
 }
 
+func (x *ShareNoteRequest) GetRole() uint32 {
+	if x != nil {
+		return x.Role
+	}
+	return 0
+}
+
+func (x *ShareNoteRequest) GetEnds() bool {
+	if x != nil {
+		return x.Ends
+	}
+	return false
+}
+
 // notes: of the other watchers that the caller may believe. partial: the leader is new, and may lack some
 type ShareNoteReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9569,7 +9655,7 @@ type ShareNoteReply struct {
 
 func (x *ShareNoteReply) Reset() {
 	*x = ShareNoteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9581,7 +9667,7 @@ func (x *ShareNoteReply) String() string {
 func (*ShareNoteReply) ProtoMessage() {}
 
 func (x *ShareNoteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9594,7 +9680,7 @@ func (x *ShareNoteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareNoteReply.ProtoReflect.Descriptor instead.
 func (*ShareNoteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ShareNoteReply) GetNotes() []*Note {
@@ -9617,15 +9703,16 @@ type Note struct {
 	Told          []byte                 `protobuf:"bytes,1,opt,name=told,proto3" json:"told,omitempty"`
 	Age           int64                  `protobuf:"varint,2,opt,name=age,proto3" json:"age,omitempty"` // of that message, in nanoseconds
 	Server        string                 `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
-	Addr          string                 `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"`        // of that server
-	Earlier       bool                   `protobuf:"varint,5,opt,name=earlier,proto3" json:"earlier,omitempty"` // this watcher's turn comes before the caller's
+	Addr          string                 `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"`                               // of that server
+	Earlier       bool                   `protobuf:"varint,5,opt,name=earlier,proto3" json:"earlier,omitempty"`                        // this watcher's turn comes before the caller's
+	ForMasters    []byte                 `protobuf:"bytes,6,opt,name=for_masters,json=forMasters,proto3" json:"for_masters,omitempty"` // the part of told that names further volumes; only the watchers of masters get it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9637,7 +9724,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9650,7 +9737,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Note) GetTold() []byte {
@@ -9688,6 +9775,13 @@ func (x *Note) GetEarlier() bool {
 	return false
 }
 
+func (x *Note) GetForMasters() []byte {
+	if x != nil {
+		return x.ForMasters
+	}
+	return nil
+}
+
 // volume: the first master that gets a member's request sets it; missing: all volumes
 type ListSnapshotsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9699,7 +9793,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9711,7 +9805,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9724,7 +9818,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ListSnapshotsRequest) GetVolume() uint32 {
@@ -9752,7 +9846,7 @@ type RetentionChange struct {
 
 func (x *RetentionChange) Reset() {
 	*x = RetentionChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9764,7 +9858,7 @@ func (x *RetentionChange) String() string {
 func (*RetentionChange) ProtoMessage() {}
 
 func (x *RetentionChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9777,7 +9871,7 @@ func (x *RetentionChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionChange.ProtoReflect.Descriptor instead.
 func (*RetentionChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RetentionChange) GetSchedule() map[string]string {
@@ -9807,7 +9901,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9819,7 +9913,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9832,7 +9926,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -9881,7 +9975,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9893,7 +9987,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9906,7 +10000,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -9941,7 +10035,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9953,7 +10047,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9966,7 +10060,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -9992,7 +10086,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10004,7 +10098,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10017,7 +10111,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -10035,7 +10129,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10047,7 +10141,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10060,7 +10154,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -10072,7 +10166,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10084,7 +10178,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10097,7 +10191,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -10115,7 +10209,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10127,7 +10221,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10140,7 +10234,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 type RecordOffsiteRequest struct {
@@ -10159,7 +10253,7 @@ type RecordOffsiteRequest struct {
 
 func (x *RecordOffsiteRequest) Reset() {
 	*x = RecordOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10171,7 +10265,7 @@ func (x *RecordOffsiteRequest) String() string {
 func (*RecordOffsiteRequest) ProtoMessage() {}
 
 func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10184,7 +10278,7 @@ func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *RecordOffsiteRequest) GetAddress() string {
@@ -10263,7 +10357,7 @@ type OffsiteOutcome struct {
 
 func (x *OffsiteOutcome) Reset() {
 	*x = OffsiteOutcome{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10275,7 +10369,7 @@ func (x *OffsiteOutcome) String() string {
 func (*OffsiteOutcome) ProtoMessage() {}
 
 func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10288,7 +10382,7 @@ func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteOutcome.ProtoReflect.Descriptor instead.
 func (*OffsiteOutcome) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *OffsiteOutcome) GetCopyTime() int64 {
@@ -10387,7 +10481,7 @@ type OffsiteLosses struct {
 
 func (x *OffsiteLosses) Reset() {
 	*x = OffsiteLosses{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10399,7 +10493,7 @@ func (x *OffsiteLosses) String() string {
 func (*OffsiteLosses) ProtoMessage() {}
 
 func (x *OffsiteLosses) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10412,7 +10506,7 @@ func (x *OffsiteLosses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLosses.ProtoReflect.Descriptor instead.
 func (*OffsiteLosses) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *OffsiteLosses) GetFiles() uint64 {
@@ -10496,7 +10590,7 @@ type OffsiteDisk struct {
 
 func (x *OffsiteDisk) Reset() {
 	*x = OffsiteDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10508,7 +10602,7 @@ func (x *OffsiteDisk) String() string {
 func (*OffsiteDisk) ProtoMessage() {}
 
 func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10521,7 +10615,7 @@ func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteDisk.ProtoReflect.Descriptor instead.
 func (*OffsiteDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *OffsiteDisk) GetLedger() uint32 {
@@ -10560,7 +10654,7 @@ type RecordOffsiteReply struct {
 
 func (x *RecordOffsiteReply) Reset() {
 	*x = RecordOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10572,7 +10666,7 @@ func (x *RecordOffsiteReply) String() string {
 func (*RecordOffsiteReply) ProtoMessage() {}
 
 func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10585,7 +10679,7 @@ func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteReply.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *RecordOffsiteReply) GetKnown() bool {
@@ -10639,7 +10733,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10651,7 +10745,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10664,7 +10758,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -10689,14 +10783,15 @@ type UnderstandsReply struct {
 	Build          string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`                                    // as in Hello
 	OwnBytes       uint64                 `protobuf:"varint,19,opt,name=own_bytes,json=ownBytes,proto3" json:"own_bytes,omitempty"`             // of its state, log and backups on that disk; older masters send 0
 	StateFileBytes uint64                 `protobuf:"varint,20,opt,name=state_file_bytes,json=stateFileBytes,proto3" json:"state_file_bytes,omitempty"`
-	Now            int64                  `protobuf:"varint,21,opt,name=now,proto3" json:"now,omitempty"` // by this master's clock; masters up to 0.4 send 0
+	Now            int64                  `protobuf:"varint,21,opt,name=now,proto3" json:"now,omitempty"`                                   // by this master's clock; masters up to 0.4 send 0
+	CannotStart    string                 `protobuf:"bytes,22,opt,name=cannot_start,json=cannotStart,proto3" json:"cannot_start,omitempty"` // why the master could not start again
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10708,7 +10803,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10721,7 +10816,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -10822,6 +10917,13 @@ func (x *UnderstandsReply) GetNow() int64 {
 	return 0
 }
 
+func (x *UnderstandsReply) GetCannotStart() string {
+	if x != nil {
+		return x.CannotStart
+	}
+	return ""
+}
+
 // FindOriginalRequest asks whether another process runs as the master `id`. Any other master passes
 // the question on, once, to the address that its state has for `id`.
 type FindOriginalRequest struct {
@@ -10838,7 +10940,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10850,7 +10952,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10863,7 +10965,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -10920,7 +11022,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10932,7 +11034,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10945,7 +11047,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -10977,7 +11079,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10989,7 +11091,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11002,7 +11104,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 type IdentifyClusterReply struct {
@@ -11015,7 +11117,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11027,7 +11129,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11040,7 +11142,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -11065,7 +11167,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11077,7 +11179,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11090,7 +11192,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 // OffsiteLock has an offsite.Memory; masters of 0.4 send only its incarnation. A new incarnation ends the lock.
@@ -11107,7 +11209,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11119,7 +11221,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11132,7 +11234,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -11179,7 +11281,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11191,7 +11293,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11204,7 +11306,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -11227,7 +11329,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11239,7 +11341,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11252,7 +11354,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -11298,7 +11400,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11310,7 +11412,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11323,7 +11425,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -11378,7 +11480,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11390,7 +11492,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11403,7 +11505,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -11429,7 +11531,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11441,7 +11543,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11454,7 +11556,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -11474,7 +11576,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11486,7 +11588,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11499,7 +11601,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -11525,7 +11627,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11537,7 +11639,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11550,7 +11652,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -11573,7 +11675,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11585,7 +11687,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11598,7 +11700,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -11647,7 +11749,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11659,7 +11761,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11672,7 +11774,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -11698,7 +11800,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11710,7 +11812,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11723,7 +11825,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -11747,7 +11849,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11759,7 +11861,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11772,7 +11874,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -11814,7 +11916,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11826,7 +11928,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11839,7 +11941,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -11875,7 +11977,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11887,7 +11989,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11900,7 +12002,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -11937,7 +12039,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11949,7 +12051,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11962,7 +12064,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -12004,7 +12106,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12016,7 +12118,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12029,7 +12131,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -12062,7 +12164,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12074,7 +12176,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12087,7 +12189,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *SetVolumeReply) GetWarning() string {
@@ -12107,7 +12209,7 @@ type SuspendVolumeRequest struct {
 
 func (x *SuspendVolumeRequest) Reset() {
 	*x = SuspendVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12119,7 +12221,7 @@ func (x *SuspendVolumeRequest) String() string {
 func (*SuspendVolumeRequest) ProtoMessage() {}
 
 func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12132,7 +12234,7 @@ func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *SuspendVolumeRequest) GetNumber() uint32 {
@@ -12158,7 +12260,7 @@ type SuspendVolumeReply struct {
 
 func (x *SuspendVolumeReply) Reset() {
 	*x = SuspendVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12170,7 +12272,7 @@ func (x *SuspendVolumeReply) String() string {
 func (*SuspendVolumeReply) ProtoMessage() {}
 
 func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12183,7 +12285,7 @@ func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeReply.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SuspendVolumeReply) GetUnflushed() []string {
@@ -12203,7 +12305,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12215,7 +12317,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12228,7 +12330,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -12251,7 +12353,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12263,7 +12365,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12276,7 +12378,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -12317,7 +12419,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12329,7 +12431,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12342,7 +12444,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -12368,7 +12470,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12380,7 +12482,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12393,7 +12495,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -12412,7 +12514,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12424,7 +12526,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12437,7 +12539,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -12455,7 +12557,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12467,7 +12569,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12480,7 +12582,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 type ListTokensReply struct {
@@ -12492,7 +12594,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12504,7 +12606,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12517,7 +12619,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -12542,7 +12644,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12554,7 +12656,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12567,7 +12669,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ListedToken) GetId() string {
@@ -12624,7 +12726,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12636,7 +12738,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12649,7 +12751,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -12692,7 +12794,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12704,7 +12806,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12717,7 +12819,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -12754,7 +12856,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12766,7 +12868,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12779,7 +12881,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -12820,7 +12922,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12832,7 +12934,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12845,7 +12947,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -12873,7 +12975,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12885,7 +12987,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12898,7 +13000,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -12924,7 +13026,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12936,7 +13038,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12949,7 +13051,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -12968,7 +13070,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12980,7 +13082,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12993,7 +13095,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -13013,7 +13115,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13025,7 +13127,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13038,7 +13140,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -13061,7 +13163,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13073,7 +13175,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13086,7 +13188,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -13120,7 +13222,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13132,7 +13234,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13145,7 +13247,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -13171,7 +13273,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13183,7 +13285,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13196,7 +13298,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -13216,7 +13318,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13228,7 +13330,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13241,7 +13343,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -13266,7 +13368,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13278,7 +13380,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13291,7 +13393,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -13305,7 +13407,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13317,7 +13419,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13330,7 +13432,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -13357,7 +13459,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13369,7 +13471,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13382,7 +13484,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -13409,7 +13511,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13421,7 +13523,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13434,7 +13536,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -13464,7 +13566,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13476,7 +13578,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13489,7 +13591,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -13532,7 +13634,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13544,7 +13646,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13557,7 +13659,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -13585,7 +13687,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13597,7 +13699,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13610,7 +13712,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -13636,7 +13738,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13648,7 +13750,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13661,7 +13763,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -13683,7 +13785,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13695,7 +13797,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13708,7 +13810,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -13752,7 +13854,7 @@ type RefillRoom struct {
 
 func (x *RefillRoom) Reset() {
 	*x = RefillRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13764,7 +13866,7 @@ func (x *RefillRoom) String() string {
 func (*RefillRoom) ProtoMessage() {}
 
 func (x *RefillRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13777,7 +13879,7 @@ func (x *RefillRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRoom.ProtoReflect.Descriptor instead.
 func (*RefillRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RefillRoom) GetNeeded() uint64 {
@@ -13822,7 +13924,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13834,7 +13936,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13847,7 +13949,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -13895,7 +13997,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13907,7 +14009,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13920,7 +14022,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -13950,7 +14052,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13962,7 +14064,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13975,7 +14077,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -14007,7 +14109,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14019,7 +14121,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14032,7 +14134,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
 }
 
 type ScrubRequest struct {
@@ -14043,7 +14145,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14055,7 +14157,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14068,7 +14170,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -14080,13 +14182,14 @@ type ScrubProgress struct {
 	Damaged       uint64                 `protobuf:"varint,4,opt,name=damaged,proto3" json:"damaged,omitempty"`
 	Unreachable   uint64                 `protobuf:"varint,5,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
 	Done          bool                   `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
+	Missing       uint64                 `protobuf:"varint,7,opt,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14098,7 +14201,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14111,7 +14214,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -14156,6 +14259,13 @@ func (x *ScrubProgress) GetDone() bool {
 	return false
 }
 
+func (x *ScrubProgress) GetMissing() uint64 {
+	if x != nil {
+		return x.Missing
+	}
+	return 0
+}
+
 // Tally counts the operations of programs on a mount. It is a tally.Sum; package tally numbers the
 // kinds and buckets.
 type Tally struct {
@@ -14170,7 +14280,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14182,7 +14292,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14195,7 +14305,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -14237,7 +14347,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14249,7 +14359,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14262,7 +14372,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -14299,7 +14409,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14311,7 +14421,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14324,7 +14434,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -14359,7 +14469,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14371,7 +14481,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14384,7 +14494,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -14422,7 +14532,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14434,7 +14544,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14447,7 +14557,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -14500,7 +14610,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14512,7 +14622,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14525,7 +14635,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -14543,7 +14653,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14555,7 +14665,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14568,7 +14678,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -15258,7 +15368,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05state\x18\x05 \x01(\rR\x05state\x12\x12\n" +
 	"\x04root\x18\x06 \x01(\fR\x04root\x12\x14\n" +
 	"\x05shard\x18\a \x01(\rR\x05shard\x12!\n" +
-	"\x04code\x18\b \x01(\v2\r.lcfs.v1.CodeR\x04code\"\xce\x03\n" +
+	"\x04code\x18\b \x01(\v2\r.lcfs.v1.CodeR\x04code\"\x80\x04\n" +
 	"\x05Usage\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x12\n" +
@@ -15272,10 +15382,15 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\rfast_capacity\x18\f \x01(\x04R\ffastCapacity\x12\x1b\n" +
 	"\tfast_used\x18\r \x01(\x04R\bfastUsed\x12!\n" +
 	"\ffast_seconds\x18\x0e \x01(\x04R\vfastSeconds\x12 \n" +
-	"\vquarantined\x18\x0f \x01(\x04R\vquarantined\x12%\n" +
+	"\vquarantined\x18\x0f \x01(\x04R\vquarantined\x120\n" +
+	"\bwarnings\x18\x10 \x03(\v2\x14.lcfs.v1.DiskWarningR\bwarnings\x12%\n" +
 	"\x04sick\x18\x06 \x03(\v2\x11.lcfs.v1.SickDiskR\x04sick\x12\x14\n" +
 	"\x05disks\x18\a \x01(\rR\x05disks\x12\x18\n" +
-	"\aresting\x18\b \x01(\x04R\aresting\"`\n" +
+	"\aresting\x18\b \x01(\x04R\aresting\"M\n" +
+	"\vDiskWarning\x12\x10\n" +
+	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x12\n" +
+	"\x04full\x18\x02 \x01(\bR\x04full\x12\x18\n" +
+	"\adamaged\x18\x03 \x01(\x04R\adamaged\"`\n" +
 	"\bSickDisk\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x16\n" +
@@ -15359,21 +15474,25 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05shard\x18\b \x01(\rR\x05shard\x12\x12\n" +
 	"\x04grow\x18\t \x01(\bR\x04grow\x12!\n" +
 	"\fcheck_source\x18\n" +
-	" \x01(\bR\vcheckSource\"w\n" +
+	" \x01(\bR\vcheckSource\"\x9f\x01\n" +
 	"\x10ShareNoteRequest\x12!\n" +
 	"\x04note\x18\x01 \x01(\v2\r.lcfs.v1.NoteR\x04note\x12\x18\n" +
 	"\afailing\x18\x02 \x01(\bR\afailing\x12\x1b\n" +
-	"\x06server\x18\x03 \x01(\tH\x00R\x06server\x88\x01\x01B\t\n" +
+	"\x06server\x18\x03 \x01(\tH\x00R\x06server\x88\x01\x01\x12\x12\n" +
+	"\x04role\x18\x04 \x01(\rR\x04role\x12\x12\n" +
+	"\x04ends\x18\x05 \x01(\bR\x04endsB\t\n" +
 	"\a_server\"O\n" +
 	"\x0eShareNoteReply\x12#\n" +
 	"\x05notes\x18\x01 \x03(\v2\r.lcfs.v1.NoteR\x05notes\x12\x18\n" +
-	"\apartial\x18\x02 \x01(\bR\apartial\"r\n" +
+	"\apartial\x18\x02 \x01(\bR\apartial\"\x93\x01\n" +
 	"\x04Note\x12\x12\n" +
 	"\x04told\x18\x01 \x01(\fR\x04told\x12\x10\n" +
 	"\x03age\x18\x02 \x01(\x03R\x03age\x12\x16\n" +
 	"\x06server\x18\x03 \x01(\tR\x06server\x12\x12\n" +
 	"\x04addr\x18\x04 \x01(\tR\x04addr\x12\x18\n" +
-	"\aearlier\x18\x05 \x01(\bR\aearlier\"p\n" +
+	"\aearlier\x18\x05 \x01(\bR\aearlier\x12\x1f\n" +
+	"\vfor_masters\x18\x06 \x01(\fR\n" +
+	"forMasters\"p\n" +
 	"\x14ListSnapshotsRequest\x12\x1b\n" +
 	"\x06volume\x18\x01 \x01(\rH\x00R\x06volume\x88\x01\x01\x120\n" +
 	"\x06change\x18\x02 \x01(\v2\x18.lcfs.v1.RetentionChangeR\x06changeB\t\n" +
@@ -15465,7 +15584,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04keep\x18\x06 \x01(\tR\x04keep\x12\x16\n" +
 	"\x06copies\x18\a \x01(\rR\x06copies\"0\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
-	"\bsearches\x18\x01 \x01(\bR\bsearches\"\x92\x03\n" +
+	"\bsearches\x18\x01 \x01(\bR\bsearches\"\xb5\x03\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -15481,7 +15600,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05build\x18\x12 \x01(\tR\x05build\x12\x1b\n" +
 	"\town_bytes\x18\x13 \x01(\x04R\bownBytes\x12(\n" +
 	"\x10state_file_bytes\x18\x14 \x01(\x04R\x0estateFileBytes\x12\x10\n" +
-	"\x03now\x18\x15 \x01(\x03R\x03now\"\xa6\x01\n" +
+	"\x03now\x18\x15 \x01(\x03R\x03now\x12!\n" +
+	"\fcannot_start\x18\x16 \x01(\tR\vcannotStart\"\xa6\x01\n" +
 	"\x13FindOriginalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\x06R\aprocess\x12\x12\n" +
@@ -15699,14 +15819,15 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aservers\x18\x02 \x01(\v2\x10.lcfs.v1.ServersR\aservers\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\bR\x04done\"\x14\n" +
 	"\x12ConfirmRefillReply\"\x0e\n" +
-	"\fScrubRequest\"\x9f\x01\n" +
+	"\fScrubRequest\"\xb9\x01\n" +
 	"\rScrubProgress\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x12\n" +
 	"\x04read\x18\x02 \x01(\x04R\x04read\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\x12\x18\n" +
 	"\adamaged\x18\x04 \x01(\x04R\adamaged\x12 \n" +
 	"\vunreachable\x18\x05 \x01(\x04R\vunreachable\x12\x12\n" +
-	"\x04done\x18\x06 \x01(\bR\x04done\"\x82\x01\n" +
+	"\x04done\x18\x06 \x01(\bR\x04done\x12\x18\n" +
+	"\amissing\x18\a \x01(\x04R\amissing\"\x82\x01\n" +
 	"\x05Tally\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x04R\x04read\x12\x18\n" +
 	"\awritten\x18\x02 \x01(\x04R\awritten\x12\x16\n" +
@@ -15806,7 +15927,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 207)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 208)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -15909,113 +16030,114 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*HeldRanges)(nil),               // 98: lcfs.v1.HeldRanges
 	(*Held)(nil),                     // 99: lcfs.v1.Held
 	(*Usage)(nil),                    // 100: lcfs.v1.Usage
-	(*SickDisk)(nil),                 // 101: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 102: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 103: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 104: lcfs.v1.Damaged
-	(*Order)(nil),                    // 105: lcfs.v1.Order
-	(*Attached)(nil),                 // 106: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 107: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 108: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 109: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 110: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 111: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 112: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 113: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 114: lcfs.v1.Copy
-	(*ShareNoteRequest)(nil),         // 115: lcfs.v1.ShareNoteRequest
-	(*ShareNoteReply)(nil),           // 116: lcfs.v1.ShareNoteReply
-	(*Note)(nil),                     // 117: lcfs.v1.Note
-	(*ListSnapshotsRequest)(nil),     // 118: lcfs.v1.ListSnapshotsRequest
-	(*RetentionChange)(nil),          // 119: lcfs.v1.RetentionChange
-	(*ListSnapshotsReply)(nil),       // 120: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 121: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 122: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 123: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 124: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 125: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 126: lcfs.v1.ScheduleSnapshotsReply
-	(*RecordOffsiteRequest)(nil),     // 127: lcfs.v1.RecordOffsiteRequest
-	(*OffsiteOutcome)(nil),           // 128: lcfs.v1.OffsiteOutcome
-	(*OffsiteLosses)(nil),            // 129: lcfs.v1.OffsiteLosses
-	(*OffsiteDisk)(nil),              // 130: lcfs.v1.OffsiteDisk
-	(*RecordOffsiteReply)(nil),       // 131: lcfs.v1.RecordOffsiteReply
-	(*UnderstandsRequest)(nil),       // 132: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 133: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 134: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 135: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 136: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 137: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 138: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 139: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 140: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 141: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 142: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 143: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 144: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 145: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 146: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 147: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 148: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 149: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 150: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 151: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 152: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 153: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 154: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 155: lcfs.v1.SetVolumeReply
-	(*SuspendVolumeRequest)(nil),     // 156: lcfs.v1.SuspendVolumeRequest
-	(*SuspendVolumeReply)(nil),       // 157: lcfs.v1.SuspendVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 158: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 159: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 160: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 161: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 162: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 163: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 164: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 165: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 166: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 167: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 168: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 169: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 170: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 171: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 172: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 173: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 174: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 175: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 176: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 177: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 178: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 179: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 180: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 181: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 182: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 183: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 184: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 185: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 186: lcfs.v1.LostChunksReply
-	(*RefillRoom)(nil),               // 187: lcfs.v1.RefillRoom
-	(*LostChunk)(nil),                // 188: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 189: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 190: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 191: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 192: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 193: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 194: lcfs.v1.Tally
-	(*Operations)(nil),               // 195: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 196: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 197: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 198: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 199: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 200: lcfs.v1.DashboardReply
-	nil,                              // 201: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 202: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 203: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 204: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 205: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 206: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 207: lcfs.v1.SetReply.ValuesEntry
+	(*DiskWarning)(nil),              // 101: lcfs.v1.DiskWarning
+	(*SickDisk)(nil),                 // 102: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 103: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 104: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 105: lcfs.v1.Damaged
+	(*Order)(nil),                    // 106: lcfs.v1.Order
+	(*Attached)(nil),                 // 107: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 108: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 109: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 110: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 111: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 112: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 113: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 114: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 115: lcfs.v1.Copy
+	(*ShareNoteRequest)(nil),         // 116: lcfs.v1.ShareNoteRequest
+	(*ShareNoteReply)(nil),           // 117: lcfs.v1.ShareNoteReply
+	(*Note)(nil),                     // 118: lcfs.v1.Note
+	(*ListSnapshotsRequest)(nil),     // 119: lcfs.v1.ListSnapshotsRequest
+	(*RetentionChange)(nil),          // 120: lcfs.v1.RetentionChange
+	(*ListSnapshotsReply)(nil),       // 121: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 122: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 123: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 124: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 125: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 126: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 127: lcfs.v1.ScheduleSnapshotsReply
+	(*RecordOffsiteRequest)(nil),     // 128: lcfs.v1.RecordOffsiteRequest
+	(*OffsiteOutcome)(nil),           // 129: lcfs.v1.OffsiteOutcome
+	(*OffsiteLosses)(nil),            // 130: lcfs.v1.OffsiteLosses
+	(*OffsiteDisk)(nil),              // 131: lcfs.v1.OffsiteDisk
+	(*RecordOffsiteReply)(nil),       // 132: lcfs.v1.RecordOffsiteReply
+	(*UnderstandsRequest)(nil),       // 133: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 134: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 135: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 136: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 137: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 138: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 139: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 140: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 141: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 142: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 143: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 144: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 145: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 146: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 147: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 148: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 149: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 150: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 151: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 152: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 153: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 154: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 155: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 156: lcfs.v1.SetVolumeReply
+	(*SuspendVolumeRequest)(nil),     // 157: lcfs.v1.SuspendVolumeRequest
+	(*SuspendVolumeReply)(nil),       // 158: lcfs.v1.SuspendVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 159: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 160: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 161: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 162: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 163: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 164: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 165: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 166: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 167: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 168: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 169: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 170: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 171: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 172: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 173: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 174: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 175: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 176: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 177: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 178: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 179: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 180: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 181: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 182: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 183: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 184: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 185: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 186: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 187: lcfs.v1.LostChunksReply
+	(*RefillRoom)(nil),               // 188: lcfs.v1.RefillRoom
+	(*LostChunk)(nil),                // 189: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 190: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 191: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 192: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 193: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 194: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 195: lcfs.v1.Tally
+	(*Operations)(nil),               // 196: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 197: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 198: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 199: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 200: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 201: lcfs.v1.DashboardReply
+	nil,                              // 202: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 203: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 204: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 205: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 206: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 207: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 208: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -16080,7 +16202,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	11,  // 59: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
 	91,  // 60: lcfs.v1.Hello.doubtful_locks:type_name -> lcfs.v1.Lock
 	94,  // 61: lcfs.v1.Welcome.regained:type_name -> lcfs.v1.LockLease
-	194, // 62: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	195, // 62: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	15,  // 63: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	14,  // 64: lcfs.v1.KeepAlive.stopped:type_name -> lcfs.v1.Program
 	19,  // 65: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
@@ -16113,7 +16235,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	56,  // 92: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
 	64,  // 93: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
 	68,  // 94: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	201, // 95: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	202, // 95: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
 	67,  // 96: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
 	69,  // 97: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
 	74,  // 98: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
@@ -16129,155 +16251,156 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	96,  // 108: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
 	97,  // 109: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
 	100, // 110: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	102, // 111: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	103, // 112: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	104, // 113: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	103, // 111: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	104, // 112: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	105, // 113: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
 	98,  // 114: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
 	100, // 115: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
 	85,  // 116: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 117: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
 	99,  // 118: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
 	26,  // 119: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	101, // 120: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 121: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	106, // 122: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	108, // 123: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	110, // 124: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	111, // 125: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	84,  // 126: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	114, // 127: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	112, // 128: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	113, // 129: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	107, // 130: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	109, // 131: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	27,  // 132: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	26,  // 133: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	117, // 134: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
-	117, // 135: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
-	119, // 136: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	202, // 137: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
-	79,  // 138: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	203, // 139: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	204, // 140: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	81,  // 141: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	205, // 142: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	128, // 143: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
-	129, // 144: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
-	129, // 145: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
-	130, // 146: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
-	25,  // 147: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	25,  // 148: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	25,  // 149: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	84,  // 150: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	36,  // 151: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	36,  // 152: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	160, // 153: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	165, // 154: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	168, // 155: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	168, // 156: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	206, // 157: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	207, // 158: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	188, // 159: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	187, // 160: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
-	25,  // 161: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	84,  // 162: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	195, // 163: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	198, // 164: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 165: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 166: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 167: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 168: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	95,  // 169: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	148, // 170: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	150, // 171: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	161, // 172: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	161, // 173: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	163, // 174: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	152, // 175: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	154, // 176: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	156, // 177: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
-	158, // 178: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	166, // 179: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	166, // 180: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	166, // 181: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	169, // 182: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	136, // 183: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	138, // 184: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	140, // 185: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	142, // 186: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	144, // 187: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	146, // 188: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	171, // 189: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	173, // 190: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	175, // 191: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	177, // 192: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	179, // 193: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	181, // 194: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	192, // 195: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	185, // 196: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	189, // 197: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	189, // 198: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	183, // 199: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	118, // 200: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	121, // 201: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	123, // 202: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	125, // 203: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	199, // 204: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	127, // 205: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	132, // 206: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	134, // 207: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	196, // 208: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	115, // 209: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
-	5,   // 210: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 211: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 212: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 213: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	105, // 214: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	149, // 215: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	151, // 216: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	162, // 217: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	162, // 218: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	164, // 219: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	153, // 220: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	155, // 221: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	157, // 222: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
-	159, // 223: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	167, // 224: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	167, // 225: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	167, // 226: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	170, // 227: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	137, // 228: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	139, // 229: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	141, // 230: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	143, // 231: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	145, // 232: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	147, // 233: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	172, // 234: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	174, // 235: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	176, // 236: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	178, // 237: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	180, // 238: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	182, // 239: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	193, // 240: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	186, // 241: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	190, // 242: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	191, // 243: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	184, // 244: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	120, // 245: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	122, // 246: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	124, // 247: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	126, // 248: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	200, // 249: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	131, // 250: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	133, // 251: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	135, // 252: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	197, // 253: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	116, // 254: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
-	210, // [210:255] is the sub-list for method output_type
-	165, // [165:210] is the sub-list for method input_type
-	165, // [165:165] is the sub-list for extension type_name
-	165, // [165:165] is the sub-list for extension extendee
-	0,   // [0:165] is the sub-list for field type_name
+	101, // 120: lcfs.v1.Usage.warnings:type_name -> lcfs.v1.DiskWarning
+	102, // 121: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 122: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	107, // 123: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	109, // 124: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	111, // 125: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	112, // 126: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	84,  // 127: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	115, // 128: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	113, // 129: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	114, // 130: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	108, // 131: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	110, // 132: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	27,  // 133: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	26,  // 134: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	118, // 135: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
+	118, // 136: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
+	120, // 137: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
+	203, // 138: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	79,  // 139: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	204, // 140: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	205, // 141: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	81,  // 142: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	206, // 143: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	129, // 144: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	130, // 145: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
+	130, // 146: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
+	131, // 147: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
+	25,  // 148: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	25,  // 149: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	25,  // 150: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	84,  // 151: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	36,  // 152: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	36,  // 153: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	161, // 154: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	166, // 155: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	169, // 156: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	169, // 157: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	207, // 158: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	208, // 159: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	189, // 160: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	188, // 161: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
+	25,  // 162: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	84,  // 163: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	196, // 164: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	199, // 165: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 166: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 167: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 168: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 169: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	95,  // 170: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	149, // 171: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	151, // 172: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	162, // 173: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	162, // 174: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	164, // 175: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	153, // 176: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	155, // 177: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	157, // 178: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
+	159, // 179: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	167, // 180: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	167, // 181: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	167, // 182: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	170, // 183: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	137, // 184: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	139, // 185: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	141, // 186: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	143, // 187: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	145, // 188: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	147, // 189: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	172, // 190: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	174, // 191: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	176, // 192: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	178, // 193: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	180, // 194: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	182, // 195: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	193, // 196: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	186, // 197: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	190, // 198: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	190, // 199: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	184, // 200: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	119, // 201: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	122, // 202: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	124, // 203: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	126, // 204: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	200, // 205: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	128, // 206: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	133, // 207: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	135, // 208: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	197, // 209: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	116, // 210: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
+	5,   // 211: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 212: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 213: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 214: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	106, // 215: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	150, // 216: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	152, // 217: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	163, // 218: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	163, // 219: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	165, // 220: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	154, // 221: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	156, // 222: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	158, // 223: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
+	160, // 224: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	168, // 225: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	168, // 226: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	168, // 227: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	171, // 228: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	138, // 229: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	140, // 230: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	142, // 231: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	144, // 232: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	146, // 233: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	148, // 234: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	173, // 235: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	175, // 236: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	177, // 237: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	179, // 238: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	181, // 239: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	183, // 240: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	194, // 241: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	187, // 242: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	191, // 243: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	192, // 244: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	185, // 245: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	121, // 246: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	123, // 247: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	125, // 248: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	127, // 249: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	201, // 250: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	132, // 251: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	134, // 252: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	136, // 253: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	198, // 254: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	117, // 255: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
+	211, // [211:256] is the sub-list for method output_type
+	166, // [166:211] is the sub-list for method input_type
+	166, // [166:166] is the sub-list for extension type_name
+	166, // [166:166] is the sub-list for extension extendee
+	0,   // [0:166] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -16370,7 +16493,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_HeldRanges)(nil),
 		(*Report_DoubtedChunk)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[104].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[105].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -16381,20 +16504,20 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_Distrust)(nil),
 		(*Order_GetInventory)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[114].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[117].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[115].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[118].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[119].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[120].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[147].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[153].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[121].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[148].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[154].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   207,
+			NumMessages:   208,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -106,6 +106,7 @@ func TestThreeCommands(t *testing.T) {
 	d.Run(t, `chmod 600 token; lcfs cluster join --token-file token --disk /srv/new/lcfs --zone cellar
 test -s /srv/new/lcfs/VERSION; test ! -e /var/lib/lcfs/master; systemctl is-enabled lcfs-chunkserver
 lcfs status --json | grep '"zone": *"cellar"'`)
+	d.Run(t, retryScript("lcfs status")) // the chunks get a replica in the new zone
 	wantServers(t, d, "HEALTHY "+three+" chunkserver-4")
 
 	// The commands can be repeated, although the token is used up.

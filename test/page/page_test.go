@@ -95,7 +95,7 @@ func showsProjects(t *testing.T, c *cluster.Cluster, b *browser) {
 	b.shows("#projects td:nth-child(3)", "2 of 2\nfull")
 	b.shows("#projects tr:nth-child(2)", "Unnamed project")
 	b.shows("#events", `"<b>films" is full`)
-	b.shows("h1", "All is well.")
+	b.shows("h1", "the cluster needs attention")
 	runLcfs(t, c, "project", "delete", plain)
 	runLcfs(t, c, "project", "delete", films)
 	b.shows("#quotas[hidden]", "Projects")

@@ -15,7 +15,8 @@ func (r *rig) callForHelp() {
 	servers, receiver := r.listServers("chunkserver"), cluster.NewReceiver(r)
 	victim := chooseOne(r, servers[1:]...)
 	var watchers []*cluster.Watcher
-	for _, server := range []string{chooseOne(r, r.listServers("master")...), servers[0]} {
+	hosts := []string{chooseOne(r, r.listServers("master")...), servers[0]}
+	for _, server := range hosts {
 		r.note("  the machine of %s watches", server)
 		w := r.NewWatcher(r, server, receiver, "2s")
 		defer w.Kill()
@@ -37,4 +38,8 @@ func (r *rig) callForHelp() {
 		receiver.Take(r, "test", "")
 		harness.Output(r, w.Command("notify", "off"))
 	}
+	r.awaitStatus("that the masters expect no watcher", func(s *status.Cluster) bool {
+		isOurs := func(w status.Watcher) bool { return slices.Contains(hosts, string(w.Server)) }
+		return !slices.ContainsFunc(s.Watchers, isOurs)
+	})
 }

@@ -193,4 +193,10 @@ func (r *rig) sampleHealth() {
 	})
 }
 
-func (r *rig) scrub() { r.lcfs("scrub") }
+// scrub allows the exit status 3 for chunks that wait for their repair.
+func (r *rig) scrub() {
+	out, err := r.run("scrub")
+	if err != nil && !strings.Contains(string(out), " 0 damaged, 0 not reached, ") {
+		r.Fatal(err)
+	}
+}

@@ -139,7 +139,7 @@ var advice = []struct {
 }{
 	{`set replicas=(\d)`, func(r *rig, n string) { r.setReplicas(int(n[0] - '0')) }},
 	{`set two-masters=accept`, func(r *rig, _ string) { r.acceptTwoMasters() }},
-	{`set (balance=gentle|protect=0)`, func(r *rig, setting string) { r.lcfs("set", setting) }},
+	{`set (balance=gentle|balance=fast|protect=0)`, func(r *rig, setting string) { r.lcfs("set", setting) }},
 	{`project set PATH --replicas (\d)`, func(r *rig, n string) { r.limitProjects(int(n[0] - '0')) }},
 	{`project set PATH --replicas default`, func(r *rig, _ string) { r.limitProjects(0) }},
 	{`drain (\S+)`, func(r *rig, name string) { r.takeOutDead(name, "drain") }},
@@ -155,7 +155,9 @@ var advice = []struct {
 	{`volume set (\S+) --snapshot-limit SIZE`, func(r *rig, v string) { r.lcfs("volume", "set", v, "--snapshot-limit=none") }},
 	{`backup FILE`, func(r *rig, _ string) { r.lcfs("backup", r.backupFile()); r.backup = nil }},
 	{`offsite fetch DEST`, func(r *rig, _ string) { r.fetchAsAdvised() }},
-	{`notify test`, func(*rig, string) {}},            // for another machine: see callForHelp
+	{`project list`, func(r *rig, _ string) { r.lcfs("project", "list", r.Mounts[0]) }},
+	{`scrub`, func(r *rig, _ string) { r.scrub() }},
+	{`notify (test|off)`, func(*rig, string) {}},      // for another machine: see callForHelp
 	{`offsite (add DEST|run)`, func(*rig, string) {}}, // only a reminder: the actions on offsite copies come in turn
 	{`offsite list DEST`, func(r *rig, _ string) { r.lcfs("offsite", "list", r.destination()) }},
 	{`offsite run DEST`, func(r *rig, _ string) { r.lcfs(r.offsiteRun()...) }},

@@ -197,6 +197,7 @@ func (s *Store) markDamaged(r *Replica, why string) {
 	if s.replicas[r.ID] == r && s.damaged[r] == "" {
 		s.cfg.Log.Error("damaged replica", "chunk", r.ID, "err", why)
 		s.damaged[r] = why
+		r.disk().damage.addReplica()
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 // fastIsFull is the part of a fast disk beyond which new chunks go to the other disks.
 const fastIsFull = 0.90
 
+const roomForChunk = lcfs.MaxChunkSize + lcfs.DiskSpare
+
 // candidate is a disk that neither has failed nor hangs.
 type candidate struct {
 	*disk
@@ -21,7 +23,7 @@ type candidate struct {
 func (c candidate) usedPart() float64 { return 1 - float64(c.free)/float64(max(c.capacity, 1)) }
 
 // isReady reports whether the disk works, and has room for a whole chunk.
-func (c candidate) isReady() bool { return !c.rests && c.free >= lcfs.MaxChunkSize+lcfs.DiskSpare }
+func (c candidate) isReady() bool { return !c.rests && c.free >= roomForChunk }
 
 func (s *Store) listCandidates() (all []candidate) {
 	for _, d := range s.disks {

@@ -138,6 +138,7 @@ type disk struct {
 	checkNow chan struct{} // makes watchDisk check the disk now
 
 	writing, reading failureStreak
+	damage           recentDamage
 
 	fast   bool
 	credit float64      // see takeTurn; guarded by Store.turns
@@ -204,6 +205,7 @@ func openDisk(dir string, o Owner) (*disk, error) {
 		_ = osdisk.Unlock(lock)
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
 	}
+	d.loadDamage()
 	if _, err := os.Stat(d.path(failedFile)); err == nil {
 		why, _ := os.ReadFile(d.path(failedFile)) // the file counts even if it cannot be read
 		d.setFailed(cmp.Or(strings.TrimSpace(string(why)), "it failed before"))

@@ -230,6 +230,10 @@ type DiskUsage struct {
 	Capacity, Used, Free int64
 	Quarantined          int64
 	Sick                 bool
+
+	// These are zero for a disk that has failed.
+	Full          bool // it has no room for a chunk; a fast disk makes room by itself, and is never full
+	RecentDamages int  // damaged replicas, until a day after the last one
 }
 
 // Usage returns the current state of the disks.
@@ -238,8 +242,12 @@ func (s *Store) Usage() (u Usage) {
 		capacity, free := d.capacityAndFree()
 		free += d.trash.Load()
 		failed, why := d.failed.Load(), d.describeProblem()
-		u.Disks = append(u.Disks, DiskUsage{Dir: d.dir, Capacity: capacity, Used: max(0, capacity-free), Free: free,
-			Quarantined: d.quarantined.Load(), Sick: why != ""})
+		own := DiskUsage{Dir: d.dir, Capacity: capacity, Used: max(0, capacity-free), Free: free,
+			Quarantined: d.quarantined.Load(), Sick: why != ""}
+		if !failed {
+			own.Full, own.RecentDamages = !d.fast && capacity > 0 && free < roomForChunk, d.damage.count()
+		}
+		u.Disks = append(u.Disks, own)
 		u.Quarantined += d.quarantined.Load()
 		u.Capacity += capacity
 		u.Used += max(0, capacity-free)
@@ -310,6 +318,7 @@ func (s *Store) watchDisk(d *disk) {
 				s.failDisk(d, err)
 			}
 		}
+		s.saveDamage(d)
 		end()
 	}
 }

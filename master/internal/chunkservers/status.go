@@ -6,6 +6,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
+const maxWarnings = 256 // about the disks of one server
+
 // Describe returns the condition of each chunkserver among rows. known is the result of
 // ListServers, or nil on a master that does not lead. draining names the server that is being
 // drained, if any.
@@ -42,6 +44,10 @@ func Describe(rows []state.Server, known map[lcfs.ServerID]Info, draining lcfs.S
 			}
 			for _, d := range u.Sick {
 				c.Sick = append(c.Sick, status.SickDisk{Dir: d.Dir, Failed: d.Failed, Missing: d.Missing, Why: d.Why})
+			}
+			for _, d := range u.Warnings[:min(len(u.Warnings), maxWarnings)] {
+				c.Warnings = append(c.Warnings,
+					status.DiskWarning{Dir: state.CleanText(d.Dir), Full: d.Full, Damaged: d.Damaged})
 			}
 		}
 		all = append(all, c)

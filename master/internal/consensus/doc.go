@@ -28,6 +28,8 @@
 //     commands. A full disk is no such failure: the log has a reserve for commands that free space.
 //   - A leader gives up the lead if a write to its log hangs for 5 s (disk.go), or if the other
 //     masters cannot connect to it (reach.go).
+//   - A leader knows which peers fail to store its entries (stall.go). It learns that only from
+//     commands, of which an idle cluster has one every five minutes.
 //   - A candidate asks for each vote on a new connection (transport.votes).
 //   - A voter is identified by its name and the nonce of its directory. A master with an emptied
 //     directory is a different voter and must be added again.

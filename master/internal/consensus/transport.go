@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strings"
 	"sync"
 	"time"
 
@@ -29,6 +28,7 @@ type transport struct {
 	streams  *streamLayer
 	rejoin   *rejoin
 	admitted chan raft.RPC // the messages that reach raft
+	awaited  awaitedPeers
 	mu       sync.Mutex
 	rejected map[raft.ServerID]bool      // the peer lacked the preceding entry last time; guarded by mu
 	term     uint64                      // of acked; guarded by mu
@@ -163,8 +163,12 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 		}
 	}
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, args.Entries[len(args.Entries)-1].Index)
+	t.awaited.noteAttempt(id, args.Term)
 	err := t.NetworkTransport.AppendEntries(id, address, args, resp)
 	err = t.screenLaterTerm(id, resp.Term > args.Term, err)
+	if err == nil && resp.Success {
+		t.awaited.noteStored(id)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rejected[id] = err == nil && !resp.Success
@@ -179,10 +183,9 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 }
 
 func (t *transport) noteHeartbeatAnswer(peer raft.ServerID) {
-	id, _, _ := strings.Cut(string(peer), ".")
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.answered[lcfs.ServerID(id)] = time.Now()
+	t.answered[nameOfPeer(peer)] = time.Now()
 }
 
 // screenLaterTerm returns the error of a call. If this node is now the only member, it also turns
@@ -222,6 +225,12 @@ func (t *transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 	if t.isSilencedIn(args.Term) {
 		return errCeded
 	}
+	t.awaited.noteAttempt(id, args.Term)
+	defer func() {
+		if resp.Success {
+			t.awaited.noteStored(id)
+		}
+	}()
 	ctx, cancel := context.WithTimeout(context.Background(), greetingTimeout)
 	defer cancel()
 	_, applied, err := t.streams.askIndexes(ctx, string(id))
@@ -235,6 +244,6 @@ func (t *transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 		*resp = raft.InstallSnapshotResponse{Term: args.Term, Success: true}
 		return nil
 	}
-	err = t.NetworkTransport.InstallSnapshot(id, address, args, resp, data)
+	err = t.NetworkTransport.InstallSnapshot(id, address, args, resp, snapshotReader{data, &t.awaited, id, args.Term})
 	return t.screenLaterTerm(id, resp.Term > args.Term, err)
 }

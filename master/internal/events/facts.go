@@ -53,19 +53,17 @@ type facts struct {
 	*ClusterView
 	known map[string]string
 	now   time.Time
-	disks map[string][]string // the recorded subjects of disks, by server
 	list  []fact
+
+	disks, damaging map[string][]string // the recorded subjects of disks, by server
 }
 
 // collectFacts returns the present value of every subject, each with the event for a change to that
 // value.
 func (s *ClusterView) collectFacts(known map[string]string, now time.Time) []fact {
 	viewOf := s.splitByVolume()
-	f := &facts{ClusterView: viewOf(&status.Volume{}), known: known, now: now, disks: map[string][]string{}}
-	for _, subject := range f.recordedSubjects("disk") {
-		server, _, _ := strings.Cut(strings.TrimPrefix(subject, "disk "), " ")
-		f.disks[server] = append(f.disks[server], subject)
-	}
+	f := &facts{ClusterView: viewOf(&status.Volume{}), known: known, now: now}
+	f.disks, f.damaging = f.groupByServer("disk"), f.groupByServer("damage")
 	f.addLeader()
 	f.addIncarnation()
 	for i := range s.Masters {
@@ -86,6 +84,7 @@ func (s *ClusterView) collectFacts(known map[string]string, now time.Time) []fac
 	f.addRebalancing()
 	f.addCoding()
 	f.addOffsite()
+	f.addWatchers()
 	f.addHealth()
 	return f.list
 }
@@ -133,6 +132,8 @@ func (f *facts) addMaster(m *status.Master) {
 		f.list = append(f.list, fact{subject: "server " + string(m.ID), value: "unreachable", after: briefly,
 			event: newEvent("server-unreachable", m.ID, m.Addr, "%s runs, but other masters cannot connect to its port %s: "+
 				"open it in the firewall", m.Name(), m.Port())})
+	case m.Stalled:
+		f.addServerState(m.ID, status.Dead, "its port is open, but it stores no changes", stays)
 	case !m.Alive && !m.Leader:
 		f.addServerState(m.ID, status.Dead, "", briefly)
 	case m.Votes || m.AwaitsThird:
@@ -167,6 +168,7 @@ func (f *facts) addChunkserver(c *status.Chunkserver) {
 	f.addDuplicate(c.ID, c.Host, c.Addr, c.Duplicate)
 	if c.Reported && state != status.Left {
 		f.addFailedDisks(c)
+		f.addDamagingDisks(c)
 	}
 }
 
@@ -196,26 +198,6 @@ func (f *facts) addServerState(id lcfs.ServerID, state, why string, after time.D
 	f.list = append(f.list, fact{subject: subject, value: state, after: after,
 		membership: state == status.Alive || state == status.Left,
 		event:      newEvent("server-"+kind, id, "", "%s %s", id, text)})
-}
-
-func (f *facts) addFailedDisks(s *status.Chunkserver) {
-	kind, sick := "disk "+string(s.ID), map[string]bool{}
-	for _, d := range s.Sick {
-		subject := kind + " " + d.Dir
-		fact := fact{subject: subject, value: "resting",
-			event: newEvent("disk-resting", s.ID, d.Dir, "disk %s of %s gets nothing new: %s", d.Dir, s.ID, d.Why)}
-		if sick[subject] = true; d.Failed {
-			fact.value = "failed"
-			fact.event = newEvent("disk-failed", s.ID, d.Dir, "disk %s of %s has failed: %s", d.Dir, s.ID, d.Why)
-		}
-		f.list = append(f.list, fact)
-	}
-	for _, subject := range f.disks[string(s.ID)] {
-		if dir := strings.TrimPrefix(subject, kind+" "); !sick[subject] {
-			f.list = append(f.list, fact{subject: subject,
-				event: newEvent("disk-back", s.ID, dir, "disk %s of %s works again, or has been taken out", dir, s.ID)})
-		}
-	}
 }
 
 // here is the level of a mount or snapshot that exists. Its name follows on the next line.
@@ -326,7 +308,7 @@ func (f *facts) addSnapshots() {
 		}
 	}
 	if !f.Yielded.IsZero() {
-		f.list = append(f.list, fact{subject: "yielded", value: strconv.FormatInt(f.Yielded.UnixNano(), 10),
+		f.list = append(f.list, fact{subject: yielded, value: strconv.FormatInt(f.Yielded.UnixNano(), 10),
 			event: newEvent("snapshot-yielded", "", "", "a snapshot went before its time, as disks are nearly full")})
 	}
 	protected := fact{subject: "protected", after: stays}
@@ -335,6 +317,14 @@ func (f *facts) addSnapshots() {
 			"disks are nearly full, and protected snapshots stay: %s", status.RemedyForProtected)
 	}
 	f.list = append(f.list, protected)
+}
+
+const yielded = "yielded"
+
+// FindLastYield returns when any leader last deleted a snapshot early, or a time long ago.
+func FindLastYield(v *state.View) time.Time {
+	at, _ := strconv.ParseInt(v.LastReport(yielded), 10, 64) // 0 if none has
+	return time.Unix(0, at)
 }
 
 func newSnapshotEvent(kind, name, verb string) state.Event {

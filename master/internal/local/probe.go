@@ -3,6 +3,8 @@ package local
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -26,7 +28,8 @@ const (
 
 // ProbeMasters describes all masters among rows. It connects to each other master to see whether
 // that master is alive and which certificate it shows. For this master, it relies on what the
-// others have reported. A master that runs but accepts no connection is Unreachable, not Alive.
+// others have reported. A master is Alive only if it does its work. It is Unreachable if it runs
+// but accepts no connection, and Stalled if its port only accepts connections.
 func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []state.Server) []status.Master {
 	votes := map[lcfs.ServerID]bool{}
 	for _, member := range m.Node.Members() {
@@ -46,6 +49,7 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 		}
 		s.Unreachable = !m.Node.IsReachable() || leader == "" && m.search.isUnreachableByPeer()
 		s.Alive, s.Disk, s.Parted, s.Version = !s.Unreachable, m.diskSpace(), m.Parted(), m.Version
+		s.CannotStart = m.findStartProblem()
 		s.Certificate = status.NewCertificate(m.Dir.Identity.Current().Cert.Leaf, nil)
 		return s
 	})
@@ -70,16 +74,35 @@ func (m *Master) probeMaster(ctx context.Context, other *status.Master) {
 		return
 	}
 	defer raw.Close()
-	other.Alive = true
 	conn := tls.Client(raw, m.Dir.Identity.ClientTLS(lcfs.RoleMaster, string(other.ID)))
-	if conn.HandshakeContext(soon) == nil {
+	err = conn.HandshakeContext(soon)
+	if err == nil {
 		other.Certificate = status.NewCertificate(conn.ConnectionState().PeerCertificates[0], nil)
 	}
+	answers := err == nil || m.Node.HasHeard(other.ID) // a far or busy master needs more than probeTimeout
+	other.Alive = answers && !m.Node.IsStalled(other.ID)
+	other.Stalled = !other.Alive
 }
 
 func (m *Master) diskSpace() status.Disk {
 	space := disk.SpaceOf(m.room.Of(m.Dir.Path))
 	return status.Disk{Free: uint64(space.Free), Size: uint64(space.Capacity())}
+}
+
+// findStartProblem says why this master could not start again, or returns "". Its open files would
+// go on taking writes.
+func (m *Master) findStartProblem() string {
+	if _, err := os.Stat(m.Dir.File(datadir.StateFile)); errors.Is(err, fs.ErrNotExist) {
+		return "its file " + datadir.StateFile + " was deleted or unmounted"
+	}
+	log, err := os.ReadDir(m.Dir.File(datadir.LogDir))
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(log) == 0) {
+		return "its log was deleted"
+	}
+	if st := m.room.Of(m.Dir.Path); st.Files > 0 && st.Ffree == 0 {
+		return "its disk has no free inodes"
+	}
+	return ""
 }
 
 // DiskUse describes a master's disk, in bytes.
@@ -145,7 +168,7 @@ func (m *Master) Answer() *wire.UnderstandsReply {
 		DiskFree: uint64(use.Free), DiskSize: space.Size,
 		OwnBytes: uint64(use.Own), StateFileBytes: uint64(use.StateFile),
 		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost(), Build: m.Version,
-		Now: time.Now().UnixNano()}
+		Now: time.Now().UnixNano(), CannotStart: m.findStartProblem()}
 	_, r.Leads, _ = m.Node.Leader()
 	if parted.Until != nil {
 		r.KeptUntil = parted.Until.UnixNano()
@@ -157,6 +180,7 @@ func (m *Master) Answer() *wire.UnderstandsReply {
 func ReadAnswer(s *status.Master, r *wire.UnderstandsReply) {
 	s.Disk = status.Disk{Free: r.GetDiskFree(), Size: r.GetDiskSize()}
 	s.Parted = status.Parted{Kept: r.GetKept(), Unkept: r.GetParted()}
+	s.CannotStart = state.CleanText(r.GetCannotStart())
 	if r != nil {
 		s.Version = version.OfPeer(r.Build)
 	}

@@ -14,6 +14,7 @@
 //   - trim.go erases surplus replicas.
 //   - balance.go moves chunks from full servers to emptier ones, until their fill levels are close
 //     (balance_serverfill.go).
+//   - spread.go counts the chunks that lie in one zone, and copies them into another.
 //   - coding.go has the settings for shards, and says what holds conversions up. coding_convert.go
 //     turns whole replicas into shards, and back; coding_census.go counts the coded chunks.
 //   - drain.go moves all chunks off a server that is to leave.
@@ -36,6 +37,10 @@
 //     replica. The usual cause is a failed switch: the servers come back, and repairing every chunk
 //     would fill the remaining disks. If a dead server will not come back, the operator drains it;
 //     the leader then repairs its chunks, too.
+//   - A chunk with several replicas comes to lie in two zones, if a second zone has room. A count
+//     of the other chunks is outdated once a server attaches or a zone gets room, and the status is
+//     not HEALTHY until the next one has ended. Counts also repeat by themselves, in a hundredth of
+//     the leader's time and at least hourly, since a mount may avoid a zone.
 //   - A mount's complaint alone never lowers the number of replicas.
 //   - A surplus replica is erased or replaced only after other servers with the wanted margin have
 //     just proven that their disks hold the chunk. Replicas on a server that is being drained do
@@ -69,11 +74,12 @@
 //
 // # Goroutines and locks
 //
-// Start launches the goroutines that trim, compact, rebalance, count, convert, end holds and search
-// snapshots until the term ends; each conversion under way has one more. Several goroutines trim,
-// each another chunk. Each proof for an erasure has a goroutine; at most maxProofs are under way on
-// one server. The leader calls Reconcile in a loop, from one goroutine. DrainServer, Scrub and
-// Refill run in their callers' goroutines, and end the goroutines that they start.
+// Start launches the goroutines that trim, compact, rebalance, spread, count, convert, end holds
+// and search snapshots until the term ends; each conversion under way has one more. Several
+// goroutines trim, each another chunk. Each proof for an erasure has a goroutine; at most maxProofs
+// are under way on one server. The leader calls Reconcile in a loop, from one goroutine.
+// DrainServer, Scrub and Refill run in their callers' goroutines, and end the goroutines that they
+// start.
 //
 // Manager.mu guards the urgent chunks and the server that is being drained; another lock guards the
 // copy rate. Both are held for a few map operations, never while reading the state or calling an

@@ -80,6 +80,8 @@ type Manager struct {
 	lostSearch *lostChunkSearch
 	opened     openedChunks
 
+	zoneCount atomic.Pointer[zoneCount] // nil before the first count
+
 	backlog  atomic.Pointer[Backlog]
 	balanced atomic.Pointer[Balance]
 	origins  sync.Map               // for each chunk that balance moves: the server that is to lose its replica
@@ -118,6 +120,7 @@ func (m *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	m.startTrimmers()
 	m.term.Go(m.compactor.run)
 	m.term.Go(m.runBalancer)
+	m.term.Go(m.runSpreader)
 	m.term.Go(m.converter.runCensus)
 	m.term.Go(m.converter.run)
 	m.term.Go(m.holds.run)

@@ -29,6 +29,7 @@ type scrubRun struct {
 	queues                            map[lcfs.ServerID]chan scrubItem // used only by the goroutine that runs all
 	readers                           sync.WaitGroup
 	read, bytes, damaged, unreachable atomic.Uint64
+	missing                           atomic.Uint64
 }
 
 type scrubItem struct {
@@ -60,8 +61,7 @@ func (m *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) erro
 			total = read
 		}
 		return &wire.ScrubProgress{Total: max(total, read), Read: read, Bytes: s.bytes.Load(),
-			Damaged:     s.damaged.Load(),
-			Unreachable: s.unreachable.Load(), Done: done}
+			Damaged: s.damaged.Load(), Unreachable: s.unreachable.Load(), Missing: s.missing.Load(), Done: done}
 	}
 	done := make(chan struct{})
 	go func() {
@@ -88,19 +88,17 @@ func (m *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) erro
 }
 
 // scrubAll hands the good replicas of all closed chunks to their servers' workers, and returns when
-// the workers are done. A chunk that lacks the replicas to be read counts as not reached.
+// the workers are done.
 func (s *scrubRun) scrubAll() {
 	defer s.stopWorkers()
 	for after, more := lcfs.ChunkID(0), true; more && s.ctx.Err() == nil; {
 		var page []state.Chunk
 		s.m.term.View(func(v *state.View) { page = v.Chunks(after, term.PageSize) })
 		more = len(page) == term.PageSize
+		now := s.m.recentSurvey()
 		for _, c := range page {
 			after = c.ID
-			isNeeded := c.State == state.ChunkClosed && c.Length > 0 && !c.IsHeld()
-			if isNeeded && c.Margin((*state.Replica).Has) < 0 { // its disk may be missing
-				s.unreachable.Add(1)
-			}
+			s.countLackingReplicas(&c, now.With(c.Rule()).Wanted)
 			for _, p := range c.Replicas {
 				if c.State != state.ChunkClosed || p.State != state.ReplicaGood {
 					continue
@@ -111,6 +109,21 @@ func (s *scrubRun) scrubAll() {
 				}
 			}
 		}
+	}
+}
+
+// countLackingReplicas counts the replicas that a chunk wants and lacks, such as those that an
+// earlier scrub has found damaged. If the other replicas do not give the chunk, they count as
+// damaged, like the chunk in the status.
+func (s *scrubRun) countLackingReplicas(c *state.Chunk, wanted int) {
+	if c.State != state.ChunkClosed || c.Length == 0 || c.IsHeld() {
+		return
+	}
+	switch margin := c.Margin((*state.Replica).Has); {
+	case margin < 0:
+		s.damaged.Add(uint64(wanted))
+	case margin+1 < wanted:
+		s.missing.Add(uint64(wanted - margin - 1))
 	}
 }
 

@@ -20,6 +20,8 @@ import (
 // backupsLate is how long automatic backups may be overdue before the operator gets a hint.
 const backupsLate = time.Hour
 
+const backupChunksTopic = "the chunks that backups need"
+
 // backupFacts has the facts about backups that the status lacks.
 type backupFacts struct {
 	every, hold time.Duration // the settings; every is 0 if the masters record no automatic backups
@@ -56,17 +58,17 @@ func (d *diagnosis) checkBackups() (out []status.Reason) {
 	}
 	if f.every > 0 && since > f.every+backupsLate && f.led > backupsLate {
 		out = append(out, newReason("", status.Healthy, "the masters' automatic backups are overdue",
-			"see the masters' logs, and whether their disks have room"))
+			"see the masters' logs, and whether their disks have room").WithTopic("the masters' backups"))
 	}
 	if b := d.Backups.Manual; b != nil && !b.Held && time.Since(b.Time) < f.hold {
 		out = append(out, newReason("", status.Healthy,
 			fmt.Sprintf("the backup of %s may no longer restore all files, as its hold has ended early",
-				b.Time.Format(time.DateTime)), "make a new one with 'lcfs backup FILE'"))
+				b.Time.Format(time.DateTime)), "make a new one with 'lcfs backup FILE'").WithTopic(backupChunksTopic))
 	}
 	if n := d.Backups.LostChunks; n > 0 {
 		out = append(out, newReason("", status.Healthy,
 			"the masters' backups may no longer restore all files, as they lack "+units.Count(n, "chunk"),
-			"make a new one with 'lcfs backup FILE'"))
+			"make a new one with 'lcfs backup FILE'").WithTopic(backupChunksTopic))
 	}
 	return out
 }

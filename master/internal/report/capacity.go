@@ -15,6 +15,7 @@ func checkCapacity(o capacity.Outlook) (out []status.Reason) {
 	}
 	if v := &o.Volumes[0]; o.Short {
 		out = append(out, status.Reason{Health: status.Healthy, Volume: status.SeveralVolumes,
+			Topic: "the room for the volumes' metadata",
 			What: fmt.Sprintf("%s is short of room for metadata; of the further volumes, %s has the most: %s",
 				o.Master, v.Name, describeMetadata(v)),
 			Remedy: "have files or snapshots deleted, or give the master more room on its disk"})
@@ -22,6 +23,7 @@ func checkCapacity(o capacity.Outlook) (out []status.Reason) {
 	for i := range o.Volumes {
 		if v := &o.Volumes[i]; v.Refused {
 			out = append(out, status.Reason{Health: status.Healthy, Volume: v.Name,
+				Topic: "the room for metadata in volume " + v.Name,
 				What: fmt.Sprintf("in volume %s, programs may find no space: the masters have hardly room for more than "+
 					"its metadata of %s", v.Name, describeMetadata(v)),
 				Remedy: "delete files there; the operator can delete snapshots, or give the masters more room"})
@@ -36,7 +38,7 @@ func checkCapacity(o capacity.Outlook) (out []status.Reason) {
 // checkCeiling returns a finding if the state is near the size at which the first volume stops.
 func checkCeiling(stored, ceiling int64) []status.Reason {
 	r := status.Reason{Health: status.Healthy, What: "metadata takes most of its room on the masters' disks",
-		Remedy: "delete files or snapshots, or give the masters more room on their disks"}
+		Remedy: "delete files or snapshots, or give the masters more room on their disks", Topic: "the room for metadata"}
 	switch left := ceiling - stored; {
 	case left > ceiling/4:
 		return nil

@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -13,13 +12,11 @@ import (
 // findings are only hints: the data is as safe as wanted.
 func (d *diagnosis) checkCoding() (out []status.Reason) {
 	if k := &d.Coding; k.On() && k.Hindrance != "" {
-		out = append(out, newReason("", status.Healthy, "coding is held up, as "+k.Hindrance, k.Remedy))
+		out = append(out, newReason("", status.Healthy, "coding is held up, as "+k.Hindrance, k.Remedy).
+			WithTopic("erasure coding"))
 	}
-	if n := len(d.oldMounts); n > 0 && d.Coding.Chunks > 0 {
-		who := strings.Join(d.oldMounts[:min(n, namedServers)], ", ")
-		if n > namedServers {
-			who += fmt.Sprintf(" and %d more", n-namedServers)
-		}
+	if len(d.oldMounts) > 0 && d.Coding.Chunks > 0 {
+		who := joinFirstNames(d.oldMounts)
 		out = append(out, newReason("", status.Healthy,
 			"lcfs 0.2 or older runs "+who+": programs there get input/output errors for coded chunks while a chunkserver is away",
 			"update lcfs there, and mount again"))

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,10 +10,16 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// describeDeadMaster makes the reason for a master that does not run.
+// describeDeadMaster makes the reason for a master that does not run, or is stalled.
 func (d *diagnosis) describeDeadMaster(m *status.Master, health string) status.Reason {
 	what, works := d.describeDeath(m.ID, m.Host), d.canReadAndWrite()
+	remedy := d.adviseStart(m.Host)
+	if m.Stalled {
+		what, remedy = fmt.Sprintf("%s stores no changes, although its port is open", m.ID), adviseForStalled(m)
+	}
 	switch {
+	case !m.Votes && m.Stalled:
+		health = status.Degraded
 	case !m.Votes:
 		health, what = status.Degraded, fmt.Sprintf("%s does not vote, and does not run", m.ID)
 	case health == status.AtRisk && works:
@@ -23,7 +30,6 @@ func (d *diagnosis) describeDeadMaster(m *status.Master, health string) status.R
 		what += "; files work"
 	}
 	stay, run := d.CountOtherVoters(m.ID)
-	remedy := d.adviseStart(m.Host)
 	switch {
 	case run <= stay/2:
 	case d.canRemoveMachine(m.Host):
@@ -36,6 +42,11 @@ func (d *diagnosis) describeDeadMaster(m *status.Master, health string) status.R
 		remedy += adviseReplacement(m.ID, "drain")
 	}
 	return newReason(m.ID, health, what, remedy)
+}
+
+func adviseForStalled(m *status.Master) string {
+	return "unless it has just started, check its log, and whether its disk hangs or is full; then restart it on " +
+		cmp.Or(m.Host, "its machine")
 }
 
 // describeDeadChunkserver makes the reason for a chunkserver that is dead. It advises only a
@@ -130,7 +141,7 @@ func (d *diagnosis) countServersOn(host string) (dead, alive int) {
 		}
 	}
 	for _, m := range d.Masters {
-		count(m.Host, !m.Alive && !m.Unreachable)
+		count(m.Host, !m.MayRun())
 	}
 	for _, c := range d.Chunkservers {
 		if c.State != status.Left {

@@ -101,7 +101,8 @@ func (d *diagnosis) checkDestinations() (out []status.Reason) {
 				"'lcfs offsite add DEST --read-back 30d' finds damage within that time; if downloads cost too much, give --read-back off"))
 		}
 		if o.Error != "" { // the error ends with its remedy
-			out = append(out, newReason("", status.Healthy, "the last offsite run to "+o.Address+" has failed", o.Error))
+			out = append(out, newReason("", status.Healthy, o.DescribeFailedRun(), o.Error).
+				WithTopic(status.OffsiteRunTopic+o.Address))
 		}
 	}
 	return out

@@ -2,8 +2,8 @@
 //
 // Only the leader knows the condition. Its Reporter fills one status.Cluster (reporter.go,
 // repair.go, projects.go) and derives the health with its reasons (health.go, dead.go, full.go,
-// coding.go, forecast.go). A remedy names a command only if the command can succeed now. A full
-// project is no fault of the cluster. All reports read that value:
+// zones.go, coding.go, forecast.go). A remedy names a command only if the command can succeed now.
+// A full project is no fault of the cluster. All reports read that value:
 //
 //   - `lcfs status` gets it as JSON from package admin;
 //   - clustermetrics.go turns it into the metrics lcfs_cluster_…;
@@ -13,6 +13,11 @@
 // A master that cannot ask a leader reports on the masters, and calls the rest unknown
 // (leaderless.go). So does a new leader for the chunkservers that have yet to report
 // (unreported.go). Every master serves its own metrics (metrics.go) and the dashboard (web.go).
+//
+// HEALTHY means that the cluster survives now what its layout is meant to survive. A reason that
+// leaves it HEALTHY is a hint. A hint calls for help if it has a topic. Give it one if the operator
+// has to act, and the hint ends once they have. Each alert in deploy/monitoring has such a reason,
+// or an exception in TestAlertsCallForHelp.
 //
 // Findings about a further volume are notes, and never change the health (volumes_notes.go).
 // Confine cuts a status down to what the members of one volume may see (volumes.go).

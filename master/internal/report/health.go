@@ -15,8 +15,8 @@ import (
 
 const (
 	littleSpace = 10 << 30  // or a twentieth of a master's disk: the operator gets a hint
+	alertSpace  = 1e9       // or a quarter of a small disk: likewise, as in the alert LcfsMasterDiskFull
 	leastSpace  = 256 << 20 // the cluster is degraded
-	manyCrashes = 2         // of a mount's process within an hour: the operator gets a hint
 )
 
 // diagnosis has all facts from which the health of a cluster follows.
@@ -34,6 +34,8 @@ type diagnosis struct {
 	restoredAtRisk   int      // restored snapshots that hold the room of nearly full disks
 	idleProtection   string   // see findIdleProtection
 
+	wasFilling *fillingMemory
+
 	minReplicas    int                // the setting
 	acceptsTwo     bool               // see clustersetting.TwoMasters
 	noOptions      bool               // a master is too old for that setting
@@ -42,11 +44,13 @@ type diagnosis struct {
 
 // judgeHealth returns the health and its reasons, the worst first.
 func (d *diagnosis) judgeHealth() (health string, reasons []status.Reason) {
-	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkProjectReplicas(), d.checkSpace(), d.checkMasters(),
-		d.checkDivergedMasters(), d.checkDuplicates(), d.checkPorts(), d.checkUnreportedServers(),
-		d.checkChunkservers(), d.checkFullServers(), d.checkCertificates(), d.checkCrashes(), d.checkLostLocks(),
-		d.checkCoding(), d.checkBackups(), d.checkDestinations(), d.remindOfOffsiteCopy(), d.checkProtection(),
-		d.firstRoom)
+	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkProjectReplicas(), d.checkSpace(),
+		d.checkMastersDisks(), d.checkMasters(), d.checkMastersFiles(), d.checkDivergedMasters(),
+		d.checkDuplicates(), d.checkPorts(),
+		d.checkUnreportedServers(), d.checkChunkservers(), d.checkFullServers(), d.checkZones(),
+		d.checkFillingServers(), d.checkCertificates(), d.checkCrashes(), d.checkLostLocks(), d.checkWaitingChanges(),
+		checkProjectQuotas(d.Projects, ""), d.checkCoding(), d.checkBackups(), d.checkDestinations(),
+		d.remindOfOffsiteCopy(), d.checkProtection(), d.firstRoom, d.checkWatchers())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})
@@ -153,38 +157,6 @@ func (d *diagnosis) countLiveChunkservers() (n int) {
 	return n
 }
 
-// checkSpace reports disks that are nearly full or will be full soon.
-func (d *diagnosis) checkSpace() (out []status.Reason) {
-	if d.Snapshots.Yielded > 0 {
-		out = append(out, status.Reason{Health: status.Healthy,
-			What:   fmt.Sprintf("disks are nearly full: %s had to go before the time", units.Count(uint64(d.Snapshots.Yielded), "snapshot")),
-			Remedy: "delete files or snapshots, or add a disk or a chunkserver"})
-	}
-	if d.restoredAtRisk > 0 {
-		out = append(out, status.Reason{Health: status.Healthy,
-			What: fmt.Sprintf("disks are nearly full: up to %s will go when a program finds no room",
-				units.Count(d.restoredAtRisk, "restored snapshot")),
-			Remedy: "delete files or snapshots, or add a disk or a chunkserver"})
-	}
-	if !d.fullOn.IsZero() {
-		out = append(out, status.Reason{Health: status.Healthy,
-			What:   "at the rate of the last hours all disks will be full on " + d.fullOn.Format(time.DateOnly),
-			Remedy: "add disks or chunkservers before, or delete files"})
-	}
-	for _, m := range d.Masters {
-		if m.Alive && m.Size > 0 && m.Free < max(min(m.Size/20, littleSpace), leastSpace) {
-			r := newReason(m.ID, status.Healthy,
-				fmt.Sprintf("the disk of %s is nearly full: %d MiB are free", m.ID, m.Free>>20),
-				"make room on it: without any, names cannot be changed")
-			if m.Free < leastSpace {
-				r.Health = status.Degraded
-			}
-			out = append(out, r)
-		}
-	}
-	return out
-}
-
 func (d *diagnosis) checkMasters() (out []status.Reason) {
 	voters, down := 0, 0
 	for _, m := range d.Masters {
@@ -260,6 +232,24 @@ func adviseOpeningPort(m *status.Master) string {
 		cmp.Or(m.Host, "its machine"), m.Addr)
 }
 
+// checkMastersFiles reports the masters that run, but could not start again.
+func (d *diagnosis) checkMastersFiles() (out []status.Reason) {
+	for _, m := range d.Masters {
+		if !m.Alive || m.CannotStart == "" {
+			continue
+		}
+		r := newReason(m.ID, status.Degraded, fmt.Sprintf("%s could not start again, as %s", m.ID, m.CannotStart),
+			"mend its disk; if its files are gone, see 'Replace one server' in docs/12-repair.md")
+		if stay, _ := d.CountOtherVoters(m.ID); stay == 0 {
+			r.Health = status.AtRisk
+			r.Remedy = "keep it running, and at once save its state on another disk with 'lcfs backup FILE'; " +
+				"then mend its disk, or see 'All masters are gone' in docs/12-repair.md"
+		}
+		out = append(out, r)
+	}
+	return out
+}
+
 // checkDivergedMasters reports masters that have, or had, changes that the others lack.
 func (d *diagnosis) checkDivergedMasters() (out []status.Reason) {
 	for _, m := range d.Masters {
@@ -293,6 +283,7 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 		for _, disk := range c.Sick {
 			out = append(out, describeSickDisk(c.ID, disk))
 		}
+		out = append(out, describeDamagingDisks(&c)...)
 		if c.Quarantined > 0 {
 			out = append(out, d.describeQuarantine(&c))
 		}
@@ -300,7 +291,8 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 			out = append(out, newReason(c.ID, status.Healthy,
 				fmt.Sprintf("the scrub of disk %s of %s is overdue: some replicas were not checked for %s", late.Dir, c.ID,
 					units.RoughDuration(time.Duration(late.Age)*time.Second)),
-				"wait while it catches up; if the age grows, the disk is too slow or too busy"))
+				"wait while it catches up; if the age grows, the disk is too slow or too busy").
+				WithTopic("the scrub of "+string(c.ID)))
 		}
 		if len(c.Sick) == 0 && c.FailedDisks > 0 { // an older version does not name the disks
 			out = append(out, newReason(c.ID, status.Degraded,
@@ -339,7 +331,8 @@ func (d *diagnosis) checkCertificates() (out []status.Reason) {
 		if isRenewalOverdue(h.Certificate) {
 			out = append(out, newReason(h.Server, status.Degraded, fmt.Sprintf("the certificate of %s ends on %s", h.Name,
 				h.Ends.Format(time.DateOnly)),
-				"see its log; if its lcfs is older than that of the masters, replace it and start it again"))
+				"see its log; if its lcfs is older than that of the masters, replace it and start it again").
+				WithTopic("the certificates"))
 		}
 	}
 	if d.replacing {
@@ -348,43 +341,4 @@ func (d *diagnosis) checkCertificates() (out []status.Reason) {
 			Remedy: "run 'lcfs authority replace' again if it has ended: it goes on"})
 	}
 	return out
-}
-
-// checkLostLocks names the programs of the first mount that has lost locks. Like checkCrashes, it
-// gives only a hint.
-func (d *diagnosis) checkLostLocks() []status.Reason {
-	harmed := filter(d.Mounts, func(m status.Mount) bool { return len(m.Stopped) > 0 })
-	if len(harmed) == 0 {
-		return nil
-	}
-	what := fmt.Sprintf("programs in %s have lost a lock, and get EIO: %s", harmed[0].Place(),
-		status.DescribePrograms(harmed[0].Stopped))
-	if len(harmed) > 1 {
-		what += fmt.Sprintf("; %d mounts have such programs", len(harmed))
-	}
-	return []status.Reason{{Health: status.Healthy, What: what, Remedy: "restart these programs"}}
-}
-
-// checkCrashes names the mount whose process has crashed most often lately. The finding is only a
-// hint: programs go on working, and a mount's own report must not change the cluster's health.
-func (d *diagnosis) checkCrashes() []status.Reason {
-	var worst *status.Mount
-	crashing := uint64(0)
-	for i := range d.Mounts {
-		if m := &d.Mounts[i]; m.Takeover != nil && m.Takeover.RecentCrashes >= manyCrashes {
-			if crashing++; worst == nil || m.Takeover.RecentCrashes > worst.Takeover.RecentCrashes {
-				worst = m
-			}
-		}
-	}
-	if worst == nil {
-		return nil
-	}
-	what := fmt.Sprintf("the process of %s has crashed %d times within an hour", worst.Place(),
-		worst.Takeover.RecentCrashes)
-	if crashing > 1 {
-		what += fmt.Sprintf(", the most of %d mounts that crash repeatedly", crashing)
-	}
-	return []status.Reason{{Health: status.Healthy, What: what,
-		Remedy: "see the mount's log, and whether its machine is short of memory"}}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 )
 
@@ -20,6 +21,21 @@ func describeSickDisk(id lcfs.ServerID, disk status.SickDisk) status.Reason {
 	r := newReason(id, status.Degraded, fmt.Sprintf("disk %s of %s %s: %s", disk.Dir, id, state, disk.Why), remedy)
 	r.Disk = disk.Dir
 	return r
+}
+
+// describeDamagingDisks names the disks on which a server has lately found damaged replicas.
+func describeDamagingDisks(c *status.Chunkserver) (out []status.Reason) {
+	for _, w := range c.Warnings {
+		if w.Damaged == 0 {
+			continue
+		}
+		disk := fmt.Sprintf("disk %s of %s", w.Dir, c.ID)
+		out = append(out, status.Reason{Health: status.Healthy, Server: c.ID, Disk: w.Dir, Topic: "the damage on " + disk,
+			What: disk + " has damaged " + units.Count(w.Damaged, "replica") + " lately",
+			Remedy: "run 'lcfs scrub', and look at the disk's SMART values and the kernel's log; " +
+				"to replace it, see 'A disk fails' in docs/12-repair.md"})
+	}
+	return out
 }
 
 // describeQuarantine names the files that a chunkserver has set aside, and says when they may go.

@@ -64,6 +64,9 @@ func describeAbsentMasters(all []status.Master, self lcfs.ServerID) (out []statu
 			out = append(out, describeUnreachableMaster(&m, status.Unavailable, "other masters"))
 		case m.Unreachable:
 			out = append(out, describeUnreachableMaster(&m, status.Unavailable, string(self)))
+		case m.Stalled:
+			out = append(out, newReason(m.ID, status.Unavailable,
+				fmt.Sprintf("%s does not answer at %s, although the port is open", m.ID, m.Addr), adviseForStalled(&m)))
 		default:
 			out = append(out, newReason(m.ID, status.Unavailable, fmt.Sprintf("%s does not answer at %s", m.ID, m.Addr),
 				"start it; if it runs, "+adviseOpeningPort(&m)))

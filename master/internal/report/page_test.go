@@ -34,7 +34,7 @@ func TestMergeDeaths(t *testing.T) {
 			d.describeDeadChunkserver(&s.Chunkservers[0])}
 		got := mergeDeaths(s, groupByMachine(s))
 		if len(got) != 1+lost || got[0].What != "machine c is down, and the cluster stops if another master fails" {
-			t.Errorf("with %d lost chunks: %q", lost, got)
+			t.Errorf("with %d lost chunks: %v", lost, got)
 		}
 	}
 }

@@ -1,11 +1,14 @@
 package report
 
 import (
+	"fmt"
+	"math"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lcfs/internal/status"
+	"lcfs/internal/units"
 	"lcfs/master/internal/projects"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
@@ -61,6 +64,36 @@ func dropVolumeProjects(all []status.Project) []status.Project {
 		}
 	}
 	return slices.DeleteFunc(all, func(p status.Project) bool { return isVolume[p.ID] })
+}
+
+// countQuotaMarks counts the marks that the use of a quota has reached.
+func countQuotaMarks(percent float64) (marks int) {
+	for _, mark := range []float64{status.Filling, status.NearlyFull, status.Full} {
+		if percent >= mark {
+			marks++
+		}
+	}
+	return marks
+}
+
+// checkProjectQuotas names the fullest of a volume's projects that are short of room. Each mark
+// that one of them reaches raises the level.
+func checkProjectQuotas(all []status.Project, volume string) []status.Reason {
+	short := filter(all, func(p status.Project) bool { return p.Volume == volume && p.Percent() >= status.Filling })
+	if len(short) == 0 {
+		return nil
+	}
+	status.SortFullest(short)
+	r := status.Reason{Health: status.Healthy, Topic: "the quotas of projects", Level: -1,
+		What:   fmt.Sprintf("project %s uses %.0f %% of its quota", short[0].Name(), math.Floor(short[0].Percent())),
+		Remedy: "'lcfs project list' shows the directories; delete files there, or raise the quota"}
+	if len(short) > 1 {
+		r.What += ", the most of " + units.Count(len(short), "project") + " that are short of room"
+	}
+	for _, p := range short {
+		r.Level += countQuotaMarks(p.Percent())
+	}
+	return []status.Reason{r}
 }
 
 // projectMetrics show the use and the quotas of projects.

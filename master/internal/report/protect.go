@@ -26,7 +26,7 @@ func (d *diagnosis) checkProtection() (out []status.Reason) {
 	if d.Snapshots.ShortOfSpace {
 		out = append(out, newReason("", status.Healthy,
 			"disks are nearly full, and the cluster keeps "+units.Count(d.Snapshots.Protected, "protected snapshot"),
-			status.RemedyForProtected))
+			status.RemedyForProtected).WithTopic(snapshotsTopic))
 	}
 	if d.idleProtection != "" {
 		out = append(out, newReason("", status.Healthy, "protect is set, but the schedule takes no snapshots",

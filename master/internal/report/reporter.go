@@ -51,6 +51,7 @@ type Reporter struct {
 	answers  atomic.Pointer[map[lcfs.ServerID]*wire.UnderstandsReply] // the last of each other master
 	cache    statusCache
 	forecast forecast
+	filling  fillingMemory
 	notes    noteBoard
 }
 
@@ -146,12 +147,11 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 			Saved: max(saved, 0)}
 	}
 	s.KeyRenewal = r.Mounts.Of(lcfs.FirstVolume).KeyRenewal(n.Inodes)
-	if y := r.Snapshots.Yielded(); time.Since(y.Last) < yieldedFor {
-		s.Snapshots.Yielded = y.Count
-	}
+	s.Snapshots.Yielded, s.Zones, s.Watchers = r.countYieldedSnapshots(), r.Replicas.Zones(), r.listWatchers(rows)
 	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term, &s.Coding),
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(), firstRoom: r.addFirstRoom(s),
-		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower}
+		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower,
+		wasFilling: &r.filling}
 	stored, _ := r.Term.State.Size()
 	d.firstRoom = append(d.firstRoom, checkCeiling(stored, r.Capacity.Ceiling())...)
 	r.Term.View(func(v *state.View) {
@@ -169,10 +169,23 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 		d.oldMounts = r.Mounts.WithoutShards()
 	}
 	s.Health, s.Reasons = d.judgeHealth()
-	s.Reasons = append(s.Reasons, r.checkWatchers()...)
 	s.Reasons = append(s.Reasons, r.checkOpenVolume()...)
 	hideUnconfirmedCounts(s)
 	return s
+}
+
+// countYieldedSnapshots counts the snapshots that have lately gone early. Of an earlier leader's,
+// the events tell only the last one.
+func (r *Reporter) countYieldedSnapshots() (n int) {
+	if y := r.Snapshots.Yielded(); time.Since(y.Last) < yieldedFor {
+		return y.Count
+	}
+	r.Term.View(func(v *state.View) {
+		if time.Since(events.FindLastYield(v)).Abs() < yieldedFor {
+			n = 1
+		}
+	})
+	return n
 }
 
 func (r *Reporter) listMounts() []status.Mount {

@@ -122,6 +122,7 @@ func Confine(self *local.Master, s *status.Cluster, n lcfs.VolumeNumber) *status
 		out = *status.New()
 		out.Health, out.OnlyVolume = s.Health, cmp.Or(row.Name, "(destroyed)")
 		out.Reasons = filter(s.Reasons, func(r status.Reason) bool { return r.Volume == out.OnlyVolume })
+		out.Watchers = []status.Watcher{}
 		out.Chunks.Forget()
 	}
 	name := out.OnlyVolume

@@ -26,8 +26,9 @@ type volumeDiagnosis struct {
 func (d *volumeDiagnosis) listNotes() (notes []status.Reason) {
 	own := diagnosis{Cluster: &status.Cluster{Mounts: d.mounts}}
 	for _, found := range [][]status.Reason{d.checkSuspension(),
-		d.checkFiles(), d.checkKeyring(), d.checkQuota(), d.checkPorts(),
-		d.checkProjectReplicas(), own.checkCertificates(), own.checkCrashes(), own.checkLostLocks()} {
+		d.checkFiles(), d.checkKeyring(), d.checkQuota(), checkProjectQuotas(d.projects, d.Name), d.checkPorts(),
+		d.checkProjectReplicas(), own.checkCertificates(), own.checkCrashes(), own.checkLostLocks(),
+		own.checkWaitingChanges()} {
 		if len(found) > 0 {
 			notes = append(notes, newNote(d.Name, found[0]))
 		}
@@ -37,8 +38,12 @@ func (d *volumeDiagnosis) listNotes() (notes []status.Reason) {
 
 // newNote turns a finding into a hint about a further volume.
 func newNote(volume string, found status.Reason) status.Reason {
-	return status.Reason{Health: status.Healthy, Volume: volume, What: "in volume " + volume + ", " + found.What,
-		Remedy: found.Remedy}
+	r := status.Reason{Health: status.Healthy, Volume: volume, What: "in volume " + volume + ", " + found.What,
+		Remedy: found.Remedy, Level: found.Level}
+	if found.Topic != "" {
+		r.Topic = found.Topic + " in volume " + volume
+	}
+	return r
 }
 
 func (d *volumeDiagnosis) checkSuspension() []status.Reason {
@@ -54,7 +59,7 @@ func (d *volumeDiagnosis) checkFiles() []status.Reason {
 	if !d.harmed {
 		return nil
 	}
-	return []status.Reason{{What: "some files cannot be read",
+	return []status.Reason{{What: "some files cannot be read", Topic: "the unreadable files",
 		Remedy: "'lcfs verify MOUNTPOINT' names them on a machine that mounts the volume"}}
 }
 
@@ -64,13 +69,14 @@ func (d *volumeDiagnosis) checkKeyring() []status.Reason {
 	}
 	return []status.Reason{{What: "the masters' keyring is older than that of " + d.refusingKeyring[0] +
 		": files may be unreadable, and removed members may be back",
-		Remedy: "run 'lcfs key publish --volume " + d.Name + "' on the machine that made the volume"}}
+		Remedy: "run 'lcfs key publish --volume " + d.Name + "' on the machine that made the volume",
+		Topic:  "the keyring"}}
 }
 
 func (d *volumeDiagnosis) checkQuota() []status.Reason {
 	percent, of, flag := d.Percent(), "metadata", "--quota SIZE --files COUNT"
 	switch {
-	case percent < status.NearlyFull:
+	case percent < status.Filling:
 		return nil
 	case percent == d.Bytes.Percent():
 		of, flag = "bytes", "--quota SIZE"
@@ -78,6 +84,7 @@ func (d *volumeDiagnosis) checkQuota() []status.Reason {
 		of, flag = "files", "--files COUNT"
 	}
 	return []status.Reason{{What: fmt.Sprintf("%.0f %% of the quota of %s is used", math.Floor(percent), of),
+		Topic: "the quota", Level: countQuotaMarks(percent) - 1,
 		Remedy: fmt.Sprintf("delete files there, or run 'lcfs volume set %s %s' on a master", d.Name, flag)}}
 }
 
@@ -85,7 +92,7 @@ func (d *volumeDiagnosis) checkPorts() []status.Reason {
 	for i := range d.cluster.Chunkservers {
 		if c := &d.cluster.Chunkservers[i]; c.PortsJudged && d.unreached[c.ID] != "" {
 			return []status.Reason{{What: fmt.Sprintf("the mount %s cannot connect to %s", d.unreached[c.ID], c.ID),
-				Remedy: "open the way from its machine to " + c.Addr + " (TCP)"}}
+				Remedy: "open the way from its machine to " + c.Addr + " (TCP)", Topic: "the mounts' connections"}}
 		}
 	}
 	return nil
@@ -96,7 +103,8 @@ func (d *volumeDiagnosis) checkProjectReplicas() []status.Reason {
 		if p.Replicas > d.Replicas && p.Replicas > d.cluster.countLiveChunkservers() {
 			return []status.Reason{{
 				What:   fmt.Sprintf("a project wants %d replicas of its chunks, and fewer chunkservers run", p.Replicas),
-				Remedy: "add chunkservers, or run 'lcfs project set PATH --replicas default'"}}
+				Remedy: "add chunkservers, or run 'lcfs project set PATH --replicas default'",
+				Topic:  "the replicas of projects"}}
 		}
 	}
 	return nil

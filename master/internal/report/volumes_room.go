@@ -28,14 +28,14 @@ func describeRoom(s replicas.Share, snapshotLimit int64) status.Room {
 // volume is "". Members read the result, so it lacks the share, which depends on other volumes.
 func (r *Reporter) checkRoom(n lcfs.VolumeNumber, name string, files int64, room *status.Room) []status.Reason {
 	kept := room.SnapshotBytes.Used + room.SnapshotGarbage
-	var what, remedy string
+	var what, remedy, topic string
 	switch limit := room.SnapshotBytes.Limit; {
 	case room.OutOfRoom:
 		what = fmt.Sprintf("programs find no space: the disks are nearly full, and the volume holds more than its "+
 			"share, with %s in files and %s in snapshots", status.Size(uint64(files)), status.Size(uint64(kept)))
-		remedy = "delete files there, or add a disk or a chunkserver"
+		remedy, topic = "delete files there, or add a disk or a chunkserver", "the room for files"
 		if kept <= files/10 {
-			return []status.Reason{{What: what, Remedy: remedy}}
+			return []status.Reason{{What: what, Remedy: remedy, Topic: topic}}
 		}
 	case limit > 0 && room.SnapshotBytes.Used > limit:
 		what = fmt.Sprintf("members can take no snapshot: snapshots hold %s, and the limit is %s",
@@ -49,7 +49,7 @@ func (r *Reporter) checkRoom(n lcfs.VolumeNumber, name string, files int64, room
 			remedy = "on a master, " + deletion + "; or " + remedy
 		}
 	})
-	return []status.Reason{{What: what, Remedy: remedy}}
+	return []status.Reason{{What: what, Remedy: remedy, Topic: topic}}
 }
 
 // adviseDeletion names the command that deletes the snapshots with most of a volume's bytes: the

@@ -19,8 +19,9 @@ import (
 
 func notifyCommand() *cobra.Command {
 	cmd := cli.NewGroup("notify", "Send a mail or a chat message when the cluster needs help")
-	cmd.Long = `A watcher on this machine runs your command, or posts JSON to your address: when the health changes, no master answers, an
-offsite copy fails or is overdue, or data was lost. It does so again when all is well, and daily while the trouble lasts.
+	cmd.Long = `A watcher on this machine runs your command, or posts JSON to your address: when the health changes, no master answers,
+disks or quotas fill up, a disk damages replicas, an offsite copy fails or is overdue, or data was lost. It does so
+again when all is well, and daily while the trouble lasts.
 
 Give the same setting to several servers, so that the messages survive the loss of a machine. They send each message about
 once. See docs/reference/notify.md.`
@@ -63,10 +64,17 @@ For mail:
 			if err := s.Validate(); err != nil {
 				return cli.UsageError(cmd, "%v", err)
 			}
+			old := s
 			if s.Cluster, err = a.Choose(ctx); err != nil {
 				return cli.Fail("ask for the status", err, "")
 			}
-			return saveNotify(ctx, cmd, &s)
+			if err := saveNotify(ctx, cmd, &s); err != nil {
+				return err
+			}
+			if !old.Saved.IsZero() && old.Cluster.MasterDir != s.Cluster.MasterDir { // the server has changed
+				withdrawWatcher(cmd, &old)
+			}
+			return nil
 		},
 	}
 	a.DeclareClientFlags(cmd)
@@ -89,6 +97,16 @@ func saveNotify(ctx context.Context, cmd *cobra.Command, s *notify.Settings) err
 	}
 	cli.PrintSuccess(cmd, "'lcfs notify test' sends a message now.")
 	return nil
+}
+
+func withdrawWatcher(cmd *cobra.Command, s *notify.Settings) {
+	if s.Cluster.IsUnmounted() {
+		return
+	}
+	if err := s.Withdraw(cmd.Context(), cmd); err != nil {
+		cli.PrintWarning(cmd, "no master answers, so the status may miss this machine's watcher later; "+
+			"'lcfs notify set' and 'lcfs notify off' end that")
+	}
 }
 
 func notifyTestCommand() *cobra.Command {
@@ -118,11 +136,15 @@ func notifyOffCommand() *cobra.Command {
 		Example: "  lcfs notify off",
 		Args:    cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			err := notify.TurnOff(cmd.Context())
-			if err == nil {
-				cli.PrintSuccess(cmd, "This machine sends no messages.")
+			s, unset := notify.Load()
+			if err := notify.TurnOff(cmd.Context()); err != nil {
+				return err
 			}
-			return err
+			if unset == nil {
+				withdrawWatcher(cmd, &s)
+			}
+			cli.PrintSuccess(cmd, "This machine sends no messages.")
+			return nil
 		},
 	}
 }

@@ -3,6 +3,7 @@ package admincmd
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +22,8 @@ func scrubCommand() *cobra.Command {
 Damaged replicas are repaired from intact ones. Chunkservers also scrub by themselves, every two weeks. Run this on a
 master.
 
-Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4: some replicas were damaged.`,
+Exit status 0: each chunk has its replicas, and all are intact; 3: some replicas are missing, or could not be reached;
+4: some replicas were damaged, or a chunk has none that can be read.`,
 		Example: "  lcfs scrub", Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, done, err := a.DialLocal()
@@ -43,13 +45,7 @@ Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4
 					cli.Size(p.Bytes), p.Damaged, cli.DescribeTimeLeft(time.Since(began), p.Read, p.Total))
 				if p.Done {
 					line.Clear()
-					if asJSON {
-						return cmp.Or(cli.PrintJSON(cmd.OutOrStdout(), map[string]any{"read": p.Read, "bytes": p.Bytes,
-							"damaged": p.Damaged, "unreachable": p.Unreachable}), scrubExitError(p))
-					}
-					fmt.Fprintf(cmd.OutOrStdout(), "%d replicas of chunks read, %s: %d damaged, %d not reached\n", p.Read,
-						cli.Size(p.Bytes), p.Damaged, p.Unreachable)
-					return scrubExitError(p)
+					return cmp.Or(printScrubResult(cmd.OutOrStdout(), p, asJSON), scrubExitError(p))
 				}
 			}
 		},
@@ -59,14 +55,31 @@ Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4
 	return cmd
 }
 
+func printScrubResult(w io.Writer, p *wire.ScrubProgress, asJSON bool) error {
+	if asJSON {
+		return cli.PrintJSON(w, map[string]any{"read": p.Read, "bytes": p.Bytes, "damaged": p.Damaged,
+			"unreachable": p.Unreachable, "missing": p.Missing})
+	}
+	text := fmt.Sprintf("%d replicas of chunks read, %s: %d damaged, %d not reached", p.Read, cli.Size(p.Bytes),
+		p.Damaged, p.Unreachable)
+	if p.Missing > 0 {
+		text += fmt.Sprintf(", %d missing", p.Missing)
+	}
+	_, err := fmt.Fprintln(w, text)
+	return err
+}
+
 func scrubExitError(p *wire.ScrubProgress) error {
 	switch {
 	case p.Damaged > 0:
-		return &cli.Failure{What: "scrub", Why: "damaged replicas", Remedy: "they are being repaired: see 'lcfs status'",
-			Status: cli.ExitDamaged}
+		return &cli.Failure{What: "scrub", Why: "damaged replicas", Status: cli.ExitDamaged,
+			Remedy: "the cluster repairs them where an intact one is left: see 'lcfs status'"}
 	case p.Unreachable > 0:
 		return &cli.Failure{What: "scrub", Why: "some replicas could not be reached", Remedy: "see 'lcfs status'",
 			Status: cli.ExitDegraded}
+	case p.Missing > 0:
+		return &cli.Failure{What: "scrub", Why: "some chunks lack a replica", Status: cli.ExitDegraded,
+			Remedy: "'lcfs status' shows their repair"}
 	}
 	return nil
 }

@@ -1,10 +1,17 @@
 // Package notify calls for help. A Watcher asks for the status, and runs the operator's command or
 // posts JSON to the operator's address when trouble begins, changes or ends, and daily in between.
 //
+// The leader decides which reasons of the status call for help: see status.Reason.CallsForHelp.
+//
 // # Failure cases
 //
 //   - The servers on this machine die. The watcher is a process of its own, and asks the other
 //     masters. If none answers or leads, that is the trouble; all other findings then stand still.
+//   - A server is away. The findings about its disks stand still, as only it can report them. So
+//     do all topics, also while a master of 0.5 leads.
+//   - The watcher dies. The masters remember it until Withdraw, and the other watchers report it.
+//   - Watchers see different reasons, as some are of 0.5, and only those of masters see further
+//     volumes. Each gets only the findings that it can judge (note.go).
 //   - Trouble is brief, or flaps. A finding counts once it has been present for the delay in total,
 //     and ends once it has been absent for the delay in one piece.
 //   - The text of a reason changes, as ages and counts do. The watcher compares findings, which are

@@ -3,18 +3,25 @@ package notify
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
 )
 
 const (
 	noLeader = "the masters" // the only finding while no leader answers
 	unnamed  = "#"           // begins a finding that no message names
+	// These stand before all else. See note.go for the reason.
+	topicMark  = "+"  // a finding that the watchers of 0.5 do not know
+	volumeMark = "++" // the same, about a further volume
+
+	maxLevel = 100
 )
 
 // listFindings returns a key for each thing that is in trouble, sorted. A reason without a server
-// mostly follows from one with a server, and so counts only through the health.
+// or a topic mostly follows from one with a server, and so counts only through the health.
 func listFindings(s *sight) (keys []string) {
 	if !s.hasLeader() {
 		return []string{noLeader}
@@ -29,13 +36,14 @@ func listFindings(s *sight) (keys []string) {
 	for level := 2; level <= status.Severity(c.Health); level++ {
 		add(true, unnamed+"health %d", level)
 	}
-	faults := listFaults(c)
-	for _, r := range faults {
-		add(r.Server != "" && r.Disk == "", "%s", r.Server)
-		add(r.Disk != "", "disk %s of %s", r.Disk, r.Server)
+	for _, r := range c.Reasons {
+		keys = append(keys, listTopicKeys(r)...)
+		if r.Health != status.Healthy {
+			add(r.Server != "" && r.Disk == "", "%s", r.Server)
+			add(r.Disk != "", "disk %s of %s", r.Disk, r.Server)
+		}
 	}
 	for _, o := range c.Offsite {
-		add(o.Error != "", "the offsite run to %s", o.Address)
 		add(o.Overdue, "the schedule of %s", o.Address)
 		add(o.HasLosses(), "the offsite copies in %s", o.Address)
 		for n := uint64(1); n <= uint64(o.DamagedCopies); n *= 2 {
@@ -44,19 +52,56 @@ func listFindings(s *sight) (keys []string) {
 	}
 	add(c.Chunks.Damaged > 0, "damaged chunks")
 	add(len(c.Chunks.ByReplicas) > 0 && c.Chunks.ByReplicas[0] > 0, "unreadable chunks")
-	add(c.Space != nil && c.Space.Free == 0 && len(faults) > 0, "free space")
+	add(c.Space != nil && c.Space.Free == 0 && c.Health != status.Healthy, "free space")
 	slices.Sort(keys)
 	return slices.Compact(keys)
 }
 
-// listFaults returns the reasons that are more than hints.
-func listFaults(c *status.Cluster) []status.Reason {
-	return slices.DeleteFunc(slices.Clone(c.Reasons), func(r status.Reason) bool { return r.Health == status.Healthy })
+// listTopicKeys returns a key for the topic of a reason, and one for each of its levels.
+func listTopicKeys(r status.Reason) []string {
+	if r.Topic == "" {
+		return nil
+	}
+	mark := chooseMark(r)
+	keys := []string{mark + r.Topic}
+	for level := 1; level <= min(r.Level, maxLevel); level++ {
+		keys = append(keys, fmt.Sprintf("%s%s%d %s", mark, unnamed, level, r.Topic))
+	}
+	return keys
+}
+
+// nameFindings returns the keys that a message names, without their marks.
+func nameFindings(keys []string) (names []string) {
+	for _, key := range keys {
+		if name := strings.TrimLeft(key, topicMark); !strings.HasPrefix(name, unnamed) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// findHidden returns a test for the findings whose absence says nothing: all of them without a
+// leader; the disks of an absent server; and the topics, unless a leader that knows topics hears
+// from all servers.
+func findHidden(s *sight) (isHidden func(key string) bool) {
+	if !s.hasLeader() {
+		return func(string) bool { return true }
+	}
+	absent := s.status.FindAbsentServers()
+	lacksTopics := s.status.Watchers == nil || len(absent) > 0
+	return func(key string) bool {
+		if strings.HasPrefix(key, topicMark) {
+			return lacksTopics
+		}
+		server := key[strings.LastIndex(key, " ")+1:]
+		return strings.HasPrefix(key, "disk ") && absent[lcfs.ServerID(server)]
+	}
 }
 
 // course is the recent past of one finding.
 type course struct {
 	present bool
+	hidden  bool          // the finding stands still: see findHidden
 	lasted  time.Duration // the total time of its presence
 	calm    time.Duration // the time since then
 }
@@ -65,25 +110,28 @@ type course struct {
 type history map[string]*course
 
 // advance adds a look. A time counts only if the looks at both of its ends agree.
-func (h history) advance(found, told []string, elapsed, delay time.Duration) {
+func (h history) advance(s *sight, told []string, elapsed, delay time.Duration) {
+	found, isHidden := listFindings(s), findHidden(s)
 	for _, key := range slices.Concat(found, told) {
 		if h[key] == nil {
 			h[key] = &course{}
 		}
 	}
-	blind := slices.Contains(found, noLeader)
 	for key, c := range h {
 		was := c.present
-		switch c.present = slices.Contains(found, key); {
+		c.present = slices.Contains(found, key)
+		c.hidden = !c.present && isHidden(key)
+		switch {
 		case c.present && was:
 			c.lasted += elapsed
 		case c.present:
 			c.calm = 0
-		case !was && !blind:
+		case !was && !c.hidden:
 			c.calm += elapsed
 		}
-		if !c.present && !blind && c.calm >= delay {
-			if c.lasted = 0; !slices.Contains(told, key) {
+		if !c.present && !c.hidden && c.calm >= delay {
+			c.lasted = 0
+			if !slices.Contains(told, key) {
 				delete(h, key)
 			}
 		}
@@ -100,17 +148,21 @@ type verdict struct {
 }
 
 func (h history) judge(told []string, delay time.Duration) verdict {
-	v, blind := verdict{settled: true}, h[noLeader] != nil && h[noLeader].present
+	v := verdict{settled: true}
 	for key, c := range h {
 		switch known := slices.Contains(told, key); {
 		case c.present:
 			v.open = append(v.open, key)
 			v.lasts = v.lasts || known
-			v.worse = v.worse || !known && c.lasted >= delay
+			v.worse = v.worse || (!known && c.lasted >= delay)
 			v.settled = v.settled && known
+		case c.hidden:
+			if known {
+				v.open = append(v.open, key)
+			}
 		case !known:
 			v.settled = false
-		case c.calm >= delay && !blind:
+		case c.calm >= delay:
 			v.ended = append(v.ended, key)
 		default:
 			v.open, v.settled = append(v.open, key), false

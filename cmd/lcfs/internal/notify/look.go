@@ -58,7 +58,9 @@ func (o *observer) look(ctx context.Context, cluster target.Choice, note *wire.S
 			if err := json.Unmarshal(b, got); err != nil {
 				return err
 			}
-			if s.status = got; !s.hasLeader() && !alone {
+			addTopicsOfOldLeader(got)
+			s.status = got
+			if !s.hasLeader() && !alone {
 				return wire.ToStatus(lcfs.Unavailable) // another master may have a leader
 			}
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)

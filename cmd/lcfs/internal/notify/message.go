@@ -44,14 +44,11 @@ func describe(s *sight) message {
 	if m.health != status.Healthy {
 		m.summary = strings.TrimSuffix(m.health+": "+s.status.Headline(), ": ")
 	}
-	for _, o := range s.status.Offsite {
-		if what := "the last offsite run to " + o.Address + " has failed"; o.Error != "" {
-			m.summary = cmp.Or(m.summary, what)
-			m.add("%s: %s", what, o.Error)
+	for _, r := range s.status.Reasons {
+		if r.CallsForHelp() {
+			m.summary = cmp.Or(m.summary, r.What)
+			m.add("%s: %s", r.What, r.Remedy)
 		}
-	}
-	for _, r := range listFaults(s.status) {
-		m.add("%s: %s", r.What, r.Remedy)
 	}
 	if s.status.Chunks.Damaged > 0 { // has no reason if only snapshots or backups use the chunks
 		m.summary = cmp.Or(m.summary, "chunks are damaged on all replicas, but no present file")
@@ -74,8 +71,7 @@ func (w *Watcher) compose(s *sight, v *verdict) message {
 		m.add("%s", w.Missed)
 	}
 	m.lines = append(m.lines, present...)
-	named := slices.DeleteFunc(slices.Clone(v.ended), func(key string) bool { return strings.HasPrefix(key, unnamed) })
-	if len(named) > 0 {
+	if named := nameFindings(v.ended); len(named) > 0 {
 		m.add("no longer in trouble: %s", strings.Join(named, ", "))
 	}
 	switch {

@@ -52,6 +52,8 @@ func (w *Watcher) Run(ctx context.Context, ready func()) error {
 		if s, err := Load(); err == nil {
 			w.use(s)
 		} else if lcfs.KindOf(err) == lcfs.NotFound {
+			w.settings.Cluster.Masters = w.Masters
+			_ = w.settings.Withdraw(ctx, w.cmd) // its last look may have come after the call of 'lcfs notify off'
 			return nil
 		} else {
 			w.log.Warn("the watcher keeps its settings", "error", err)

@@ -22,13 +22,6 @@ import (
 
 const maxPause = 15 * time.Minute // between two attempts to deliver
 
-// told is what the last message was about. Watchers exchange this JSON in their notes.
-type told struct {
-	ID       uint64   `json:"id"` // 0: there was no message
-	Findings []string `json:"findings"`
-	Loss     int64    `json:"loss"` // the time of the newest reported loss, by the masters' clock
-}
-
 // memory outlasts a restart of the watcher.
 type memory struct {
 	Told    told              `json:"told"`
@@ -42,6 +35,7 @@ type memory struct {
 
 // Watcher sends the messages of one machine.
 type Watcher struct {
+	cmd     *cobra.Command
 	log     *slog.Logger
 	file    string // of memory
 	look    func(context.Context, target.Choice, *wire.ShareNoteRequest, int64) sight
@@ -62,7 +56,7 @@ type Watcher struct {
 
 // NewWatcher returns the watcher of Dir. cmd supplies the configuration file.
 func NewWatcher(cmd *cobra.Command, log *slog.Logger) *Watcher {
-	return &Watcher{log: log, file: filepath.Join(Dir(), "memory.json"), history: history{},
+	return &Watcher{cmd: cmd, log: log, file: filepath.Join(Dir(), "memory.json"), history: history{},
 		look: (&observer{cmd: cmd}).look, isUp: isMachineUp, deliver: (*Settings).deliver}
 }
 
@@ -100,7 +94,7 @@ func (w *Watcher) watch(ctx context.Context) (sent bool) {
 	if w.looked = time.Now(); s.unmounted || ctx.Err() != nil {
 		return false
 	}
-	w.history.advance(listFindings(&s), w.Told.Findings, elapsed, delay)
+	w.history.advance(&s, w.Told.Findings, elapsed, delay)
 	if w.lossFor += elapsed; len(s.losses) == 0 {
 		w.lossFor = 0
 	}
@@ -124,27 +118,26 @@ func (w *Watcher) lookAround(ctx context.Context) sight {
 		w.ToldAt = now
 	}
 	w.limitStart(time.Now().UnixNano())
-	b, _ := json.Marshal(w.Told) // strings and numbers always encode
+	q := &wire.ShareNoteRequest{Note: w.Told.encodeNote(), Failing: w.failing, Role: w.settings.role()}
+	q.Note.Age = int64(time.Since(w.ToldAt))
 	cluster := w.settings.Cluster
 	cluster.Masters = w.Masters
-	s := w.look(ctx, cluster, &wire.ShareNoteRequest{Failing: w.failing,
-		Note: &wire.Note{Told: b, Age: int64(time.Since(w.ToldAt))}}, w.Told.Loss)
+	s := w.look(ctx, cluster, q, w.Told.Loss)
 	if s.hasLeader() && len(s.status.Masters) > 0 {
 		w.Masters = target.ListMasters(s.status)
 	}
 	if s.hasLeader() && s.newest != 0 {
 		w.limitStart(s.newest)
 	}
-	if w.Earlier == nil || s.notes != nil && !s.notes.Partial {
+	if w.Earlier == nil || (s.notes != nil && !s.notes.Partial) {
 		w.Earlier = map[string]string{}
 	}
 	for _, n := range s.notes.GetNotes() {
 		if n.Earlier {
 			w.Earlier[n.Server] = n.Addr
 		}
-		var t told
-		at := time.Now().Add(-time.Duration(max(n.Age, 0)))
-		if json.Unmarshal(n.Told, &t) == nil && t.ID != 0 && t.ID != w.Told.ID && at.After(w.ToldAt) {
+		t, at := decodeNote(n), time.Now().Add(-time.Duration(max(n.Age, 0)))
+		if t.ID != 0 && t.ID != w.Told.ID && at.After(w.ToldAt) {
 			t.Loss = max(t.Loss, w.Told.Loss)
 			w.Told, w.ToldAt, w.Missed, w.dueFor = t, at, "", 0
 		}

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -79,7 +80,8 @@ func (w *world) look(i int, q *wire.ShareNoteRequest) sight {
 	}
 	for j, m := range w.machines {
 		if held := time.Since(m.posted); j != i && held < 3*time.Minute {
-			s.notes.Notes = append(s.notes.Notes, &wire.Note{Told: m.note.Told, Age: m.note.Age + int64(held),
+			s.notes.Notes = append(s.notes.Notes, &wire.Note{Told: m.note.Told, ForMasters: m.note.ForMasters,
+				Age:    m.note.Age + int64(held),
 				Server: fmt.Sprint(j), Addr: fmt.Sprint(j), Earlier: j < i})
 		}
 	}
@@ -111,7 +113,8 @@ func (w *world) wantText(parts ...string) {
 }
 
 func healthy() *status.Cluster {
-	return &status.Cluster{Health: status.Healthy, Reasons: []status.Reason{{Health: status.Healthy, What: "a hint"}}}
+	return &status.Cluster{Health: status.Healthy, Watchers: []status.Watcher{},
+		Reasons: []status.Reason{{Health: status.Healthy, What: "a hint"}}}
 }
 
 // dead returns a status whose texts change all the time.
@@ -249,10 +252,13 @@ func TestOffsiteAndLosses(t *testing.T) {
 		s := healthy()
 		w.status = func() *status.Cluster { return s }
 		s.Offsite = []status.Offsite{{Address: "/usb", Error: "it is full; free some space"}}
+		s.Reasons = []status.Reason{{Health: status.Healthy, What: "the last offsite run to /usb has failed",
+			Remedy: s.Offsite[0].Error}}
+		addTopicsOfOldLeader(s)
 		w.want(time.Hour, "0 trouble HEALTHY")
 		w.wantText("/usb has failed: it is full")
 		s.Health, s.Offsite[0].Overdue = status.Degraded, true
-		s.Reasons = []status.Reason{{Health: status.Degraded, What: "the offsite copy in /usb is old"}}
+		s.Reasons = append(s.Reasons, status.Reason{Health: status.Degraded, What: "the offsite copy in /usb is old"})
 		w.want(time.Hour, "0 trouble DEGRADED")
 		s.Reasons = append(s.Reasons, status.Reason{Health: status.Degraded, What: "/usb2 has lost files"})
 		s.Offsite = append(s.Offsite, status.Offsite{Address: "/usb2", LostFiles: 1})
@@ -279,6 +285,65 @@ func TestOffsiteAndLosses(t *testing.T) {
 		w.want(25 * time.Hour)
 		w.status, w.unmounted = nil, true
 		w.want(time.Hour)
+	})
+}
+
+// TestHintsThatCall: a topic gives one message however its text changes, and one for each level.
+func TestHintsThatCall(t *testing.T) {
+	inWorld(t, func(w *world) {
+		hint := status.Reason{Health: status.Healthy, Volume: "hr", Topic: "the quota in volume hr"}
+		w.status = func() *status.Cluster {
+			s := healthy()
+			hint.What = fmt.Sprint(time.Now().Unix(), " files are used")
+			s.Reasons = append(s.Reasons, hint)
+			return s
+		}
+		w.want(5*time.Hour, "0 trouble HEALTHY")
+		w.wantText("files are used")
+		if note := w.machines[0].note; strings.Contains(string(note.Told), "hr") {
+			t.Errorf("chunkservers get the note %s", note.Told)
+		}
+		hint.Level = 2
+		w.want(5*time.Hour, "0 trouble HEALTHY")
+		w.status = func() *status.Cluster { return &status.Cluster{Health: status.Healthy} } // 0.5 leads
+		w.want(time.Hour)
+		w.status = healthy
+		w.want(time.Hour, "0 ok HEALTHY")
+		w.wantText("no longer in trouble: the quota in volume hr\n")
+	})
+}
+
+// TestNoteForOldWatcher: a watcher of 0.5 would call a finding over that it does not know.
+func TestNoteForOldWatcher(t *testing.T) {
+	s := healthy()
+	s.Reasons = []status.Reason{{Health: status.Healthy, Topic: "space"},
+		{Health: status.Healthy, Topic: status.OffsiteRunTopic + "/usb"}}
+	all := told{ID: 1, Findings: listFindings(&sight{status: s})}
+	var old told
+	if err := json.Unmarshal(all.encodeNote().Told, &old); err != nil ||
+		!slices.Equal(old.Findings, []string{"the offsite run to /usb"}) {
+		t.Errorf("0.5 reads %q, %v", old.Findings, err)
+	}
+	if got := decodeNote(all.encodeNote()); !slices.Equal(slices.Sorted(slices.Values(got.Findings)), all.Findings) {
+		t.Errorf("got %q, want %q", got.Findings, all.Findings)
+	}
+}
+
+// TestDiskOfStoppedServer: only a running server can say that its disk is well.
+func TestDiskOfStoppedServer(t *testing.T) {
+	inWorld(t, func(w *world) {
+		s := &status.Cluster{Health: status.Degraded, Chunkservers: []status.Chunkserver{{ID: "a", State: status.Alive}},
+			Reasons: []status.Reason{{Health: status.Degraded, Server: "a", Disk: "/srv"}}}
+		w.status = func() *status.Cluster { return s }
+		w.want(time.Hour, "0 trouble DEGRADED")
+		s.Chunkservers[0].State, s.Reasons[0].Disk = status.Dead, ""
+		w.want(time.Hour, "0 trouble DEGRADED")
+		if strings.Contains(w.last.text(), "no longer") {
+			t.Errorf("got %s", w.last.text())
+		}
+		s = healthy()
+		w.want(time.Hour, "0 ok HEALTHY")
+		w.wantText("no longer in trouble: a, disk /srv of a")
 	})
 }
 

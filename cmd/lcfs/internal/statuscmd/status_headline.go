@@ -57,6 +57,8 @@ func (s *statusReport) describeMaster(m *status.Master) string {
 		return "leads"
 	case m.Unreachable:
 		return "unreachable"
+	case m.Stalled:
+		return "stalled"
 	case !m.Alive && s.Leaderless != nil: // this machine may be the one that is cut off
 		return "no answer"
 	case !m.Alive:

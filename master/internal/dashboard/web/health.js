@@ -47,7 +47,10 @@ const isNew = s => s.chunkservers.length === 0 && s.chunks.total === 0 && !s.wit
 
 // health returns the headline, the sentences below it (remedies and running work), and further hints.
 function health({ status: s, local }) {
-  if (s.health === "HEALTHY") return ["All is well.", [local ? "This is a local volume." : safety(s), ...work(s)], s.reasons];
+  if (s.health === "HEALTHY") {
+    const headline = s.reasons.some(r => r.calls_for_help) ? "The files are safe, but the cluster needs attention." : "All is well.";
+    return [headline, [local ? "This is a local volume." : safety(s), ...work(s)], s.reasons];
+  }
   if (isNew(s)) {
     return ["This cluster is new.", ["It needs a chunkserver to keep the bytes of files: 'lcfs token create --role " +
       "chunkserver' on this machine makes a token, and 'lcfs chunkserver --join - --disk DIR', here or elsewhere, " +

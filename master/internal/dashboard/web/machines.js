@@ -9,7 +9,7 @@ const witnesses = u => [u.servers && some(u.servers, "server"), u.mounts && some
 
 // describeMaster and describeChunkserver add a tone, a word for the state, and further lines to a server.
 function describeMaster(m, led) {
-  const away = m.unreachable ? "unreachable" : led ? "dead" : "no answer";
+  const away = m.unreachable ? "unreachable" : m.stalled ? "stalled" : led ? "dead" : "no answer";
   const word = !m.alive ? away : m.leader ? "leads" : m.votes ? (led ? "follows" : "runs") :
     m.awaits_third ? "waits for a third master" : "does not vote yet";
   return { ...m, tone: m.alive ? "good" : "bad", word, space: m.alive && m.disk_size > 0 && `${bytes(m.disk_free)} free`, lines: [] };

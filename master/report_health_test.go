@@ -1,0 +1,126 @@
+package master
+
+import (
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/datadir"
+	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+)
+
+func (w *checkedCluster) runScrub() (last *wire.ScrubProgress) {
+	w.t.Helper()
+	err := w.m.leading.Load().replicas.Scrub(w.t.Context(), func(p *wire.ScrubProgress) error { last = p; return nil })
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return last
+}
+
+func (w *checkedCluster) rotReplica(server int, chunk uint64) {
+	w.change(w.files(server, chunk)[0], func(b []byte) []byte { b[len(b)/2]++; return b })
+}
+
+// TestDamagingDiskIsNamed: the repair is quick, and the disk stays under suspicion for a day,
+// also over a restart.
+func TestDamagingDiskIsNamed(t *testing.T) { inVirtualTime(t, testDamagingDiskIsNamed) }
+
+func testDamagingDiskIsNamed(t *testing.T) {
+	w := newCheckedCluster(t, 2, 2)
+	id := w.write(100_000, true)
+	w.awaitHealthy(2)
+	w.rotReplica(1, id)
+	w.runScrub()
+	awaitEventKind(t, w.m, "disk-damage")
+	w.awaitHealthy(2)
+	time.Sleep(time.Minute)
+	w.stopServer(1)
+	w.start(1)
+	time.Sleep(time.Minute)
+	r := findCall(w.m, "has damaged 1 replica lately")
+	if r == nil || r.Health != status.Healthy || !slices.Contains(w.servers[1].cfg.Disks, r.Disk) {
+		t.Errorf("got %+v", r)
+	}
+}
+
+// TestSecondScrub: damage counts for as long as it lasts.
+func TestSecondScrub(t *testing.T) { inVirtualTime(t, testSecondScrub) }
+
+func testSecondScrub(t *testing.T) {
+	w := newCheckedCluster(t, 1, 1)
+	id := w.write(100_000, true)
+	w.awaitHealthy(1)
+	w.rotReplica(0, id)
+	for range 3 {
+		if p := w.runScrub(); p.Damaged != 1 {
+			t.Fatalf("the scrub finds %v", p)
+		}
+		time.Sleep(20 * time.Second)
+	}
+	w.add(t.TempDir())
+	w.unlink(id)
+	w.write(100_000, true)
+	w.awaitHealthy(1)
+	mustGet(dialOperator(t, w.m).Set(t.Context(), &wire.SetRequest{Values: map[string]string{"replicas": "2"}}))
+	if p := w.runScrub(); p.Missing != 1 {
+		t.Errorf("before the repair, the scrub finds %v", p)
+	}
+}
+
+// TestDeletedMasterFiles: open files go on taking writes, but the next start would fail.
+func TestDeletedMasterFiles(t *testing.T) { inVirtualTime(t, testDeletedMasterFiles) }
+
+func testDeletedMasterFiles(t *testing.T) {
+	w := newCheckedCluster(t, 1, 1)
+	for _, name := range []string{datadir.StateFile, datadir.LogDir} {
+		path := w.m.self.Dir.File(name)
+		mustGet(0, os.Rename(path, path+".away"))
+		r := findCall(w.m, "could not start again")
+		mustGet(0, os.Rename(path+".away", path))
+		if r == nil || r.Health != status.AtRisk {
+			t.Errorf("without %s: %+v", name, r)
+		}
+	}
+}
+
+// moveToZone restarts a server in another zone.
+func (w *checkedCluster) moveToZone(server int, zone string) {
+	w.stopServer(server)
+	w.servers[server].cfg.Zone = zone
+	w.start(server)
+}
+
+// TestZoneReturns writes closed chunks and an open one while a zone is away. The first HEALTHY
+// after its return has to be true, even with rebalancing off.
+func TestZoneReturns(t *testing.T) { inVirtualTime(t, testZoneReturns) }
+
+func testZoneReturns(t *testing.T) {
+	w := newCheckedCluster(t, 3, 2)
+	mustGet(dialOperator(t, w.m).Set(t.Context(), &wire.SetRequest{Values: map[string]string{"balance": "off"}}))
+	w.moveToZone(2, "b")
+	awaitState := func(state string) {
+		harness.Await(t, "the server to be "+state, func() bool {
+			return w.m.leading.Load().reporter.Status().Chunkservers[2].State == state
+		})
+	}
+	for range 3 {
+		awaitState(status.Alive)
+		w.stopServer(2)
+		awaitState(status.Dead)
+		for i := range 6 {
+			w.write(10_000, i > 0)
+		}
+		w.start(2)
+		harness.Await(t, "HEALTHY", func() bool { return w.m.leading.Load().reporter.Status().Health == status.Healthy })
+		for _, c := range Chunks(w.m) {
+			if r := c.Replica("cs-2"); r == nil || !r.Has() {
+				t.Fatalf("the status says HEALTHY, but zone b lacks %+v", c)
+			}
+		}
+		w.awaitHealthy(2)
+	}
+}
