@@ -28,6 +28,7 @@ type Config struct {
 	Programs map[string]string
 	// Disks has, by the name of a chunkserver, the disks with which it joins; see SetDisks.
 	Disks map[string][]string
+	Zones map[string]string // by the name of a chunkserver; see SetZone
 	// Address is the servers' IP address, which no other cluster may have; "" = one of loopback.
 	Address string
 	Top     Top // the directory that the mounts show; LCFS_TEST_TOP overrides it
@@ -151,6 +152,11 @@ func Start(config Config) (*Cluster, error) {
 	}
 	for name, dirs := range config.Disks {
 		if err := errors.Join(disk.MkdirAll(filepath.Join(dir, "run")), c.SetDisks(name, dirs)); err != nil {
+			return c, err
+		}
+	}
+	for name, zone := range config.Zones {
+		if err := c.SetZone(name, zone); err != nil {
 			return c, err
 		}
 	}

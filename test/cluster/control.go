@@ -88,6 +88,12 @@ func (c *Cluster) SetDisks(name string, dirs []string, fast ...string) error {
 	return os.WriteFile(path, []byte(flags), 0o644)
 }
 
+// SetZone chooses the zone for the next starts of a chunkserver.
+func (c *Cluster) SetZone(name, zone string) error {
+	run := filepath.Join(c.Dir, "run")
+	return errors.Join(os.MkdirAll(run, 0o755), os.WriteFile(filepath.Join(run, name+".zone"), []byte(zone), 0o644))
+}
+
 func (c *Cluster) faultPointPath(point string) string { return filepath.Join(c.Dir, "faults", point) }
 
 // Arm makes the next process that passes the fault point die there. The cluster needs

@@ -65,6 +65,13 @@ func (r *Receiver) Take(t testing.TB, kind, text string) (taken []Message) {
 	return taken
 }
 
+// Peek returns the messages that Take has not returned.
+func (r *Receiver) Peek() []Message {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.messages)
+}
+
 // Watcher is a machine that has one server of the cluster and no other identity, for 'lcfs notify'.
 type Watcher struct {
 	Log     string // the file

@@ -1,0 +1,20 @@
+// Package baddays runs a table of bad days on real clusters (table_test.go). A part of the cluster
+// dies, hangs or fills up; then it comes back, or is replaced.
+//
+// Each cell has a new cluster with three masters, and four chunkservers in two zones. Each disk is
+// an ext4 image (drive_test.go). Programs of an ordinary user work in two mounts, and a watcher of
+// 'lcfs notify' runs. A cell checks these rules (day_test.go):
+//
+//  1. The programs see only a pause.
+//  2. The status names the part, and one message comes.
+//  3. The remedy in the status works.
+//  4. HEALTHY returns, a second message comes, and the disks hold just the wanted replicas.
+//  5. The cluster then survives the loss of a machine, or of a zone if one was in trouble.
+//
+// TestQuietDays checks that an upgrade and reboots send no message.
+//
+// A run gives up on a destination that hangs only after half an hour, so package offsite tests that
+// in virtual time. The run then fails, like one whose destination has died.
+//
+// LCFS_TEST_SEED chooses the machine of rule 5. scripts/soak baddays runs the table.
+package baddays
