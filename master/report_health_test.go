@@ -3,11 +3,14 @@ package master
 import (
 	"os"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
 	"lcfs/internal/status"
 	"lcfs/master/internal/datadir"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/fault"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 )
@@ -84,6 +87,26 @@ func testDeletedMasterFiles(t *testing.T) {
 		if r == nil || r.Health != status.AtRisk {
 			t.Errorf("without %s: %+v", name, r)
 		}
+	}
+}
+
+// TestFollowerStoresNothing: the follower answers handshakes and heartbeats, but its log takes no
+// entry.
+func TestFollowerStoresNothing(t *testing.T) { inVirtualTime(t, testFollowerStoresNothing) }
+
+func testFollowerStoresNothing(t *testing.T) {
+	const words = "master-3 stores no changes"
+	faults := new(fault.Set)
+	m, _, _ := startThree(t, nil, func(c *Config) {
+		if c.ID == "master-3" {
+			c.Fault = faults
+		}
+	})
+	faults.Fail("consensus.log.write", 0, syscall.ENOSPC)
+	mustGet(m.leading.Load().settle(&state.CloseChunk{Chunk: 1}))
+	harness.Await(t, "the reason", func() bool { return findCall(m, words) != nil })
+	if r := findCall(m, words); r.Health != status.AtRisk {
+		t.Errorf("got %+v", r)
 	}
 }
 

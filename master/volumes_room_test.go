@@ -213,7 +213,8 @@ func TestVolumeBeyondShare(t *testing.T) {
 				t.Errorf("the first volume gets %v, or has lost a snapshot; df in the other shows %v", refusal, room)
 			}
 			s := c.leader.reporter.Status()
-			if !strings.Contains(findReason(s, "in volume ci, programs find no").Remedy, way.command) {
+			r := findReason(s, "in volume ci, programs find no")
+			if !strings.Contains(r.Remedy, way.command) || !r.CallsForHelp() {
 				t.Errorf("the status says %+v", s.Reasons)
 			}
 			all := snapshots.List(c.m.self.State, state.AllVolumes)

@@ -243,6 +243,7 @@ func (d *diagnosis) checkMastersFiles() (out []status.Reason) {
 		if stay, _ := d.CountOtherVoters(m.ID); stay == 0 {
 			r.Health = status.AtRisk
 			r.Remedy = "keep it running, and at once save its state on another disk with 'lcfs backup FILE'; " +
+				"if that fails, copy the files out of a mount; " +
 				"then mend its disk, or see 'All masters are gone' in docs/12-repair.md"
 		}
 		out = append(out, r)
