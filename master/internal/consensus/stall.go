@@ -16,12 +16,18 @@ const (
 	heardWithin  = 10 * heartbeat
 )
 
-// awaitedPeers records since when the leader has tried in vain to make each peer store entries.
-// Heartbeats cannot tell that, as a peer answers them from memory.
+// awaitedPeers records which entry the leader has tried in vain to make each peer store. Heartbeats
+// cannot tell that, as a peer answers them from memory. Nor can any success: after a refusal, raft
+// sends older entries, which the peer has.
 type awaitedPeers struct {
-	mu    sync.Mutex
-	term  uint64
-	since map[lcfs.ServerID]time.Time
+	mu      sync.Mutex
+	term    uint64
+	entries map[lcfs.ServerID]awaitedEntry
+}
+
+type awaitedEntry struct {
+	index uint64
+	since time.Time
 }
 
 func nameOfPeer(peer raft.ServerID) lcfs.ServerID {
@@ -29,23 +35,25 @@ func nameOfPeer(peer raft.ServerID) lcfs.ServerID {
 	return lcfs.ServerID(name)
 }
 
-// noteAttempt is called before entries or a snapshot go to a peer.
-func (a *awaitedPeers) noteAttempt(peer raft.ServerID, term uint64) {
+// noteAttempt is called before the entries up to index go to a peer, or their snapshot.
+func (a *awaitedPeers) noteAttempt(peer raft.ServerID, term, index uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if term > a.term {
-		a.term, a.since = term, map[lcfs.ServerID]time.Time{}
+		a.term, a.entries = term, map[lcfs.ServerID]awaitedEntry{}
 	}
-	if id := nameOfPeer(peer); term == a.term && a.since[id].IsZero() {
-		a.since[id] = time.Now()
+	if id := nameOfPeer(peer); term == a.term && a.entries[id].index == 0 {
+		a.entries[id] = awaitedEntry{index, time.Now()}
 	}
 }
 
-// noteStored is called when the peer has stored them.
-func (a *awaitedPeers) noteStored(peer raft.ServerID) {
+// noteStored is called when the peer has the entries up to index.
+func (a *awaitedPeers) noteStored(peer raft.ServerID, index uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.since, nameOfPeer(peer))
+	if id := nameOfPeer(peer); index >= a.entries[id].index {
+		delete(a.entries, id)
+	}
 }
 
 // snapshotReader gives the peer time for as long as it takes the bytes of a snapshot.
@@ -53,12 +61,15 @@ type snapshotReader struct {
 	io.Reader
 	awaited *awaitedPeers
 	peer    raft.ServerID
-	term    uint64
 }
 
 func (r snapshotReader) Read(p []byte) (int, error) {
-	r.awaited.noteStored(r.peer)
-	r.awaited.noteAttempt(r.peer, r.term)
+	id, a := nameOfPeer(r.peer), r.awaited
+	a.mu.Lock()
+	if e, isAwaited := a.entries[id]; isAwaited {
+		a.entries[id] = awaitedEntry{e.index, time.Now()}
+	}
+	a.mu.Unlock()
 	return r.Reader.Read(p)
 }
 
@@ -68,8 +79,8 @@ func (n *Node) IsStalled(id lcfs.ServerID) bool {
 	term, a := n.leadingTerm(), &n.transport.awaited
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	since, isAwaited := a.since[id]
-	return isAwaited && a.term == term && time.Since(since) > stalledAfter
+	e, isAwaited := a.entries[id]
+	return isAwaited && a.term == term && time.Since(e.since) > stalledAfter
 }
 
 // HasHeard reports whether heartbeats have lately passed between this node and another master.

@@ -162,12 +162,13 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 			break
 		}
 	}
-	args.LeaderCommitIndex = min(args.LeaderCommitIndex, args.Entries[len(args.Entries)-1].Index)
-	t.awaited.noteAttempt(id, args.Term)
+	last := args.Entries[len(args.Entries)-1]
+	args.LeaderCommitIndex = min(args.LeaderCommitIndex, last.Index)
+	t.awaited.noteAttempt(id, args.Term, last.Index)
 	err := t.NetworkTransport.AppendEntries(id, address, args, resp)
 	err = t.screenLaterTerm(id, resp.Term > args.Term, err)
 	if err == nil && resp.Success {
-		t.awaited.noteStored(id)
+		t.awaited.noteStored(id, last.Index)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -176,7 +177,6 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 		if args.Term > t.term {
 			t.term, t.acked = args.Term, map[string]logstore.EntryID{}
 		}
-		last := args.Entries[len(args.Entries)-1]
 		t.acked[string(id)] = logstore.Newest(t.acked[string(id)], logstore.EntryID{Term: last.Term, Index: last.Index})
 	}
 	return err
@@ -225,10 +225,10 @@ func (t *transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 	if t.isSilencedIn(args.Term) {
 		return errCeded
 	}
-	t.awaited.noteAttempt(id, args.Term)
+	t.awaited.noteAttempt(id, args.Term, args.LastLogIndex)
 	defer func() {
 		if resp.Success {
-			t.awaited.noteStored(id)
+			t.awaited.noteStored(id, args.LastLogIndex)
 		}
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), greetingTimeout)
@@ -244,6 +244,6 @@ func (t *transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 		*resp = raft.InstallSnapshotResponse{Term: args.Term, Success: true}
 		return nil
 	}
-	err = t.NetworkTransport.InstallSnapshot(id, address, args, resp, snapshotReader{data, &t.awaited, id, args.Term})
+	err = t.NetworkTransport.InstallSnapshot(id, address, args, resp, snapshotReader{data, &t.awaited, id})
 	return t.screenLaterTerm(id, resp.Term > args.Term, err)
 }
