@@ -66,6 +66,8 @@ type job struct {
 	master *target.Master
 	admin  wire.AdminClient
 	close  func()
+	// wasOnMastersDisk is what open has found. A later look could hang, as nothing watches it.
+	wasOnMastersDisk bool
 }
 
 // connect lets the flags override the saved settings, and connects to the master. Kind NotFound if
@@ -127,10 +129,16 @@ func (j *job) open(ctx context.Context, create bool) (offsite.Destination, error
 		return nil, err
 	}
 	if j.IsDirectory() {
-		prepare := func(ctx context.Context) error { return j.prepareDirectory(ctx, create) }
-		if err := offsite.WatchDirectory(ctx, j.Address, prepare); err != nil {
+		var isOnMastersDisk bool
+		err := offsite.WatchDirectory(ctx, j.Address, func(ctx context.Context) error {
+			err := j.prepareDirectory(ctx, create)
+			isOnMastersDisk = j.isOnMastersDisk()
+			return err
+		})
+		if err != nil {
 			return nil, err
 		}
+		j.wasOnMastersDisk = isOnMastersDisk
 	}
 	return j.OpenLimited(int64(j.Limit))
 }
@@ -164,11 +172,12 @@ func (j *job) prepareDirectory(ctx context.Context, create bool) error {
 
 // warnOfSameDisk warns of a directory on the master's filesystem: it may be a bare mount point.
 func (o *options) warnOfSameDisk(j *job) {
-	if j.isOnMastersDisk() {
+	if j.wasOnMastersDisk {
 		cli.PrintWarning(o.cmd, "%s is on the same disk as the master; if another disk belongs there, mount it", j.Address)
 	}
 }
 
+// isOnMastersDisk may hang, so call it within offsite.WatchDirectory.
 func (j *job) isOnMastersDisk() bool {
 	var here, there syscall.Stat_t
 	return syscall.Stat(j.DataDir, &here) == nil && syscall.Stat(j.Address, &there) == nil && here.Dev == there.Dev

@@ -155,7 +155,7 @@ func (r *runner) recordOutcome(ctx context.Context, j *job, result offsite.Resul
 	if c := result.Copy; c.Number != 0 {
 		o.CopyTime, o.Bytes, o.MissingChunks = c.Time.UnixNano(), c.Bytes, c.MissingChunks
 		o.Copies, o.Age = uint32(max(result.Copies, 1)), int64(time.Since(c.Time))
-		o.IsOnMastersDisk = j.IsDirectory() && j.isOnMastersDisk()
+		o.IsOnMastersDisk = j.wasOnMastersDisk
 	}
 	if f, ok := errors.AsType[*cli.Failure](failure); ok {
 		o.Error = cli.OneLine(&cli.Failure{What: f.Why, Remedy: f.Remedy})
