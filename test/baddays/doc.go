@@ -13,8 +13,9 @@
 //
 // TestQuietDays checks that an upgrade and reboots send no message.
 //
-// A run gives up on a destination that hangs only after half an hour, so package offsite tests that
-// in virtual time. The run then fails, like one whose destination has died.
+// A run gives up on a destination that hangs only after half an hour, and the status is silent
+// until then. So that cell builds an lcfs that gives up after seconds (silence_test.go). Package
+// offsite tests the real limits, and a hang at each call, in virtual time.
 //
 // LCFS_TEST_SEED chooses the machine of rule 5. scripts/soak baddays runs the table.
 package baddays

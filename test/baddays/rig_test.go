@@ -40,6 +40,8 @@ type rig struct {
 	programs  *exec.Cmd
 	said      bytes.Buffer
 	ended     chan error
+
+	hungRuns []*exec.Cmd // see freezeDestination
 }
 
 // newRig starts a healthy cluster, whose servers run program; "" is bin/lcfs. The spares

@@ -151,6 +151,7 @@ func listOffsiteCells() []cell {
 			withRun(true, func(_ *rig, d *drive) { d.mount() })},
 		{"a destination dies and is replaced", part, withRun(false, unplugDestination), failed, "mount its disk",
 			withRun(true, replace)},
+		{"a destination hangs", part, freezeDestination, failed, silenceRemedy, withRun(true, thawDestination)},
 		{"a destination fills", part, withRun(false, func(_ *rig, d *drive) { d.fill() }), failed, "",
 			withRun(true, func(_ *rig, d *drive) { d.makeRoom() })},
 	}
