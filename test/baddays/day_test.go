@@ -53,6 +53,9 @@ func (c cell) run(t *testing.T) {
 	r.awaitWork()
 	messages = append(messages, receiver.Take(t, "ok", "all is well")...)
 	r.checkMessages(messages)
+	if parts[0] == destination {
+		r.checkOffsiteMessages(messages)
+	}
 	r.stopPrograms()
 	r.Remount(1) // it forgets all files
 	r.checkRoom()
@@ -103,6 +106,16 @@ func (r *rig) checkMessages(all []cluster.Message) {
 		isLast := i == len(all)-1
 		if (m.Kind != "trouble") != isLast || slices.Contains(all[:i], m) {
 			r.Errorf("message %d of %d is %+v", i+1, len(all), m)
+		}
+	}
+}
+
+// checkOffsiteMessages expects messages that name the failed run, and the end of that trouble.
+func (r *rig) checkOffsiteMessages(all []cluster.Message) {
+	r.Helper()
+	for _, want := range []string{r.destinationPath() + " has failed", "no longer in trouble: the offsite run"} {
+		if !slices.ContainsFunc(all, func(m cluster.Message) bool { return strings.Contains(m.Message, want) }) {
+			r.Errorf("no message has %q: %q", want, all)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package offsite
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,18 +11,17 @@ import (
 )
 
 // TestCallsForHelp lets the machines of two masters and of a chunkserver watch one cluster. Each
-// fault and each repair gives one message.
+// fault and each repair gives one message. test/baddays has the faults of a destination.
 func TestCallsForHelp(t *testing.T) {
 	t.Parallel()
 	r := newFetchRig(t, cluster.Config{Masters: 3, Chunkservers: 2, Replicas: 1})
-	receiver, dest := cluster.NewReceiver(t), filepath.Join(r.dest, "disk")
+	receiver := cluster.NewReceiver(t)
 	wantOne := func(kind, text string) {
 		t.Helper()
 		if got := receiver.Take(t, kind, text); len(got) > 1 {
 			t.Fatalf("got %q", got)
 		}
 	}
-	r.MustRun(t, "offsite", "add", dest, "--every", "off")
 	awaitHealth(r)
 	var watchers []*cluster.Watcher
 	for _, server := range []string{"master-1", "master-2", "chunkserver-1"} {
@@ -40,17 +38,6 @@ func TestCallsForHelp(t *testing.T) {
 	wantOne("trouble", "chunkserver-2")
 	r.Up(t)
 	wantOne("ok", "no longer in trouble: chunkserver-2")
-
-	r.Must(os.Rename(dest, dest+".away"))
-	r.Must(os.WriteFile(dest, nil, 0o600))
-	if r.Command("offsite", "run", "disk").Run() == nil {
-		t.Fatal("the run succeeds without its destination")
-	}
-	wantOne("trouble", dest+" has failed")
-	r.Must(os.Remove(dest))
-	r.Must(os.Rename(dest+".away", dest))
-	r.MustRun(t, "offsite", "run", "disk")
-	wantOne("ok", "no longer in trouble: the offsite run")
 
 	for n := range 3 {
 		r.Kill(t, fmt.Sprint("master-", n+1))
