@@ -6,6 +6,7 @@
 //	VERSION, id, lock            format; the owner; flock of the one process that uses the disk
 //	fence                        note: highest (incarnation, term) obeyed, number of the start
 //	position                     note: last known position of the masters' log
+//	pulse                        note: a write that shows whether an idle disk hangs
 //	identity.pem masters mounts  notes of the caller
 //	failed                       exists once the disk has failed, until a person deletes it;
 //	                             nothing new is written here, even after a restart

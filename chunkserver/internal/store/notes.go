@@ -12,8 +12,13 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// slowNote is how long SaveNote waits for the other disks, once one disk has the note.
-const slowNote = time.Second
+const (
+	// slowNote is how long SaveNote waits for the other disks, once one disk has the note.
+	slowNote = time.Second
+
+	pulseNote = "pulse" // no process reads it: see watchDisk
+	pulsePace = time.Minute
+)
 
 var errNoWrites = errors.New("the disk takes no writes")
 

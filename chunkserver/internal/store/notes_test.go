@@ -145,3 +145,23 @@ func TestUnusableDisk(t *testing.T) {
 		t.Errorf("the bare directory has %v, %v", files, err)
 	}
 }
+
+func TestIdleDiskHangs(t *testing.T) { t.Parallel(); synctest.Test(t, testIdleDiskHangs) }
+
+func testIdleDiskHangs(t *testing.T) {
+	a, b := t.TempDir(), t.TempDir()
+	h := newStore(t, a, b)
+	time.Sleep(time.Hour / 10)
+	slow := h.Store.disks[0]
+	slow.noting.Lock() // as a write that does not return
+	if time.Sleep(2 * time.Minute); !slices.Equal(h.ListWorkingDisks(), []string{b}) {
+		t.Errorf("the working disks are %v", h.ListWorkingDisks())
+	}
+	before, _ := os.ReadFile(slow.path(pulseNote))
+	slow.noting.Unlock()
+	time.Sleep(2 * pulsePace)
+	after, _ := os.ReadFile(slow.path(pulseNote))
+	if len(h.ListWorkingDisks()) != 2 || slices.Equal(before, after) {
+		t.Errorf("the working disks are %v, and the pulse went from %q to %q", h.ListWorkingDisks(), before, after)
+	}
+}

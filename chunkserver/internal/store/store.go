@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -299,12 +300,17 @@ func (s *Store) Hangs(id lcfs.ChunkID) error {
 }
 
 // watchDisk checks periodically, until Close, whether a disk was removed or has become read-only.
-// Open files may keep working then, so nothing else might show the failure.
+// Open files may keep working then, so nothing else might show the failure. Only a write shows that
+// a disk hangs, so each disk also gets a new pulseNote now and then.
 func (s *Store) watchDisk(d *disk) {
 	tick := time.NewTicker(diskPace)
 	defer tick.Stop()
+	pulse := time.NewTicker(pulsePace)
+	defer pulse.Stop()
 	for {
 		select {
+		case now := <-pulse.C:
+			s.notes.Store(pulseNote, fmt.Appendln(nil, now.Truncate(pulsePace).Unix()))
 		case <-tick.C:
 			s.writeLackingNotes(d)
 		case <-d.checkNow:
