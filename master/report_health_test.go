@@ -2,7 +2,9 @@ package master
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"syscall"
 	"testing"
 	"time"
@@ -87,6 +89,38 @@ func testDeletedMasterFiles(t *testing.T) {
 		if r == nil || r.Health != status.AtRisk {
 			t.Errorf("without %s: %+v", name, r)
 		}
+	}
+}
+
+// TestMasterWithoutInodes: the disk has free bytes, but the next start could create no file.
+func TestMasterWithoutInodes(t *testing.T) { inVirtualTime(t, testMasterWithoutInodes) }
+
+func testMasterWithoutInodes(t *testing.T) {
+	if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
+		t.Skip("using up the inodes of a disk needs root, to mount one")
+	}
+	c := testConfig(t)
+	disk := filepath.Dir(c.Dir)
+	mustGet(0, syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=100g,nr_inodes=0"))
+	t.Cleanup(func() { _ = syscall.Unmount(disk, syscall.MNT_DETACH) })
+	m, stop := startNew(t, c)
+	if r := findCall(m, "could not start again"); r != nil {
+		t.Errorf("on a disk that counts no inodes: %+v", r)
+	}
+	stop()
+
+	mustGet(0, syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=100g,nr_inodes=100"))
+	t.Cleanup(func() { _ = syscall.Unmount(disk, syscall.MNT_DETACH) })
+	m, _ = startNew(t, c)
+	for i := range 100 {
+		_ = os.WriteFile(filepath.Join(disk, strconv.Itoa(i)), nil, 0o600) // the last ones find no inode
+	}
+	if r := findCall(m, "its disk has no free inodes"); r == nil || r.Health != status.AtRisk {
+		t.Errorf("without a free inode: %+v", r)
+	}
+	mustGet(0, os.Remove(filepath.Join(disk, "0")))
+	if r := findCall(m, "could not start again"); r != nil {
+		t.Errorf("with a free inode: %+v", r)
 	}
 }
 

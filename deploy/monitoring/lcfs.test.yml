@@ -212,6 +212,40 @@ tests:
       - { alertname: LcfsOffsiteFailing, eval_time: 12h }
       - { alertname: LcfsOffsiteOverdue, eval_time: 12h }
 
+  - name: a zone is full across a change of the leader, and another one only for a while
+    interval: 1m
+    input_series:
+      - { series: 'lcfs_cluster_zone_full{instance="a",zone="home"}', values: "1x29 stale" }
+      - { series: 'lcfs_cluster_zone_full{instance="b",zone="home"}', values: "_x30 1x59 0x29" }
+      - { series: 'lcfs_cluster_zone_full{instance="b",zone="office"}', values: "_x30 1x44 0x44" }
+    alert_rule_test:
+      - { alertname: LcfsZoneFull, eval_time: 55m }
+      - alertname: LcfsZoneFull
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: warning, zone: home }
+            exp_annotations:
+              summary: The zone home is full
+              description: New chunks may lie in only one zone. Add a disk or a chunkserver there, or delete files.
+      - { alertname: LcfsZoneFull, eval_time: 95m }
+
+  - name: chunks stay in one zone across a change of the leader, and those of another zone are copied in time
+    interval: 5m
+    input_series:
+      - { series: 'lcfs_cluster_zone_only_bytes{instance="a",zone="office"}', values: "1048576x35 stale" }
+      - { series: 'lcfs_cluster_zone_only_bytes{instance="b",zone="office"}', values: "_x36 3221225472x59 0x23" }
+      - { series: 'lcfs_cluster_zone_only_bytes{instance="b",zone="home"}', values: "_x36 1048576x47 0x35" }
+    alert_rule_test:
+      - { alertname: LcfsChunksInOneZone, eval_time: 5h55m }
+      - alertname: LcfsChunksInOneZone
+        eval_time: 6h5m
+        exp_alerts:
+          - exp_labels: { severity: warning, zone: office }
+            exp_annotations:
+              summary: 3GiB lie only in the zone office
+              description: The loss of that zone would destroy files. 'lcfs status' says whether the other zones are away or full.
+      - { alertname: LcfsChunksInOneZone, eval_time: 9h30m }
+
   - name: no master at all
     interval: 1m
     input_series:
