@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -74,11 +76,16 @@ func newCheckedCluster(t *testing.T, servers, replicas int, change ...func(*Conf
 
 // add has another chunkserver join.
 func (w *checkedCluster) add(disks ...string) {
+	w.t.Helper()
+	w.addToZone("", disks...)
+}
+
+func (w *checkedCluster) addToZone(zone string, disks ...string) {
 	t, i := w.t, len(w.servers)
 	t.Helper()
 	s := &realServer{cfg: chunkserver.Default()}
 	s.cfg.ID = lcfs.ServerID(fmt.Sprintf("cs-%d", i))
-	s.cfg.Disks, s.cfg.Network = disks, memnet.Of(t)
+	s.cfg.Disks, s.cfg.Zone, s.cfg.Network = disks, zone, memnet.Of(t)
 	s.cfg.Listen, s.cfg.Gossip, s.cfg.HTTP, s.cfg.Log, s.cfg.Fault = "127.0.0.1:0", "", "", w.m.cfg.Log, new(fault.Set)
 	token, err := w.m.CreateToken(lcfs.RoleChunkserver, time.Minute)
 	if err == nil {
@@ -221,7 +228,9 @@ func (w *checkedCluster) listWrongReplicas() (list []string) {
 	return list
 }
 
-func (w *checkedCluster) server(id string) *realServer { return w.servers[id[len(id)-1]-'0'] }
+func (w *checkedCluster) server(id string) *realServer {
+	return w.servers[mustGet(strconv.Atoi(strings.TrimPrefix(id, "cs-")))]
+}
 
 // stopServer ends a server.
 func (w *checkedCluster) stopServer(i int) {

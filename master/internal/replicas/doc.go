@@ -38,9 +38,10 @@
 //     would fill the remaining disks. If a dead server will not come back, the operator drains it;
 //     the leader then repairs its chunks, too.
 //   - A chunk with several replicas comes to lie in two zones, if a second zone has room. A count
-//     of the other chunks is outdated once a server attaches or a zone gets room, and the status is
-//     not HEALTHY until the next one has ended. Counts also repeat by themselves, in a hundredth of
-//     the leader's time and at least hourly, since a mount may avoid a zone.
+//     of the other chunks is outdated once a server attaches, a zone gets room or a repair cannot
+//     use that room, and the status is not HEALTHY until the next one has ended. Counts also repeat
+//     by themselves, in a hundredth of the leader's time and at least hourly, since a mount may
+//     avoid a zone.
 //   - A mount's complaint alone never lowers the number of replicas.
 //   - A surplus replica is erased or replaced only after other servers with the wanted margin have
 //     just proven that their disks hold the chunk. Replicas on a server that is being drained do

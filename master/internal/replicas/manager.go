@@ -80,7 +80,8 @@ type Manager struct {
 	lostSearch *lostChunkSearch
 	opened     openedChunks
 
-	zoneCount atomic.Pointer[zoneCount] // nil before the first count
+	zoneCount  atomic.Pointer[zoneCount] // nil before the first count
+	loneRepair atomic.Pointer[time.Time] // when a repair last left a chunk in one zone
 
 	backlog  atomic.Pointer[Backlog]
 	balanced atomic.Pointer[Balance]

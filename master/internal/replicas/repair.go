@@ -102,13 +102,7 @@ func (m *Manager) CheckSoon(id lcfs.ChunkID) {
 
 func (r *repairer) runRound() {
 	m := r.m
-	before := r.Cluster
-	r.survey = m.takeSurvey()
-	for n := range r.grown {
-		if n > before.Present && n <= r.Present || n > before.Wanted && n <= r.Wanted {
-			r.grown[n] = m.term.Now()
-		}
-	}
+	r.renewSurvey()
 	m.mu.Lock()
 	urgent := m.urgent
 	m.urgent = map[lcfs.ChunkID]struct{}{}
@@ -142,9 +136,18 @@ func (r *repairer) runRound() {
 		r.examineChunk(&first[i])
 	}
 	for i := range page {
-		again := r.wasInEarlierList(&page[i], list) // before visit changes the chunk
-		if why := r.examineChunk(&page[i]); !again {
-			r.found.addIfShort(r, &page[i], why)
+		c := &page[i]
+		again := r.wasInEarlierList(c, list) // before examineChunk changes the chunk
+		// The page lacks the copies that an urgent chunk has just got, and would repeat them.
+		if _, isUrgent := urgent[c.ID]; isUrgent {
+			*c = m.readChunk(c.ID)
+		}
+		if c.ID == 0 { // the chunk is gone
+			continue
+		}
+		why := r.examineChunk(c)
+		if !again {
+			r.found.addIfShort(r, c, why)
 		}
 	}
 	if !r.scan.isOver() {
@@ -159,6 +162,19 @@ func (r *repairer) runRound() {
 		maps.DeleteFunc(r.damaged, func(_ lcfs.ChunkID, met int) bool { return met != r.number })
 	}
 	m.damaged.Store(int64(len(r.damaged)))
+}
+
+// renewSurvey also notes the numbers of replicas that have become achievable or wanted.
+func (r *repairer) renewSurvey() {
+	before := r.Cluster
+	r.survey = r.m.takeSurvey()
+	for n := range r.grown {
+		becameAchievable := n > before.Present && n <= r.Present
+		becameWanted := n > before.Wanted && n <= r.Wanted
+		if becameAchievable || becameWanted {
+			r.grown[n] = r.m.term.Now()
+		}
+	}
 }
 
 // isScanDue reports whether it is time for another scan.
@@ -217,8 +233,9 @@ func (r *repairer) startNeededCopies(c *state.Chunk) WaitReason {
 	if step.Need != placement.Repair {
 		if w != nil && copying {
 			w.met = r.number // the copies may fail, and then the count of attempts must go on
-		} else {
+		} else if w != nil {
 			delete(r.short, c.ID)
+			r.m.noteRepaired(c, &r.survey)
 		}
 		if step.Need == placement.Trimming {
 			r.m.trims.offer(c.ID)

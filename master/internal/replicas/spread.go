@@ -30,9 +30,13 @@ type zoneCount struct {
 	onlyHere  map[string]status.Zone // Chunks and Bytes
 }
 
-// isCurrent reports whether no server and no room has come since the count began. n may be nil.
+// isCurrent reports whether no server and no room has come since the count began, and no repair has
+// left a chunk in one zone. n may be nil.
 func (n *zoneCount) isCurrent(now *survey) bool {
 	if n == nil || now.findLastAttachment().After(n.began) {
+		return false
+	}
+	if now.loneRepair != nil && !now.loneRepair.Before(n.began) {
 		return false
 	}
 	for zone := range n.findZonesWithRoom(now) {
@@ -41,6 +45,18 @@ func (n *zoneCount) isCurrent(now *survey) bool {
 		}
 	}
 	return true
+}
+
+// noteRepaired outdates the count if a repair has left a chunk in one zone, although another has
+// room. The servers there may have been erasing their replicas of the chunk.
+func (m *Manager) noteRepaired(c *state.Chunk, now *survey) {
+	n := m.zoneCount.Load()
+	if n == nil {
+		return
+	}
+	if zone, isInOneZone := now.FindOnlyZone(c); isInOneZone && n.hasRoomBeside(zone) {
+		m.loneRepair.Store(new(time.Now()))
+	}
 }
 
 func (s *survey) hasSeveralZones() bool {

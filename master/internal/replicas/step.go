@@ -23,7 +23,8 @@ type survey struct {
 	leaving  lcfs.ServerID          // the server that is being drained, or ""
 	streams  map[lcfs.ServerID]*chunkservers.Stream
 	// a live chunkserver whose replicas may differ from the state, or ""
-	unsettled lcfs.ServerID
+	unsettled  lcfs.ServerID
+	loneRepair *time.Time // see Manager
 }
 
 func (m *Manager) takeSurvey() survey {
@@ -56,6 +57,7 @@ func (m *Manager) takeSurvey() survey {
 			}
 		}
 	})
+	s.loneRepair = m.loneRepair.Load()
 	known := m.servers.ListServers()
 	for _, c := range s.Servers {
 		s.reserves = append(s.reserves, compactionReserve(known[c.ID].Usage.GetCapacity()))
