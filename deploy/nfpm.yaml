@@ -37,6 +37,7 @@ contents:
   - {src: deploy/monitoring/grafana.json, dst: /usr/share/doc/lcfs/monitoring/grafana.json}
   - {src: deploy/monitoring/lcfs.rules.yml, dst: /usr/share/doc/lcfs/monitoring/lcfs.rules.yml}
   - {src: deploy/monitoring/prometheus.yml, dst: /usr/share/doc/lcfs/monitoring/prometheus.yml}
+  - {src: deploy/compose.yaml, dst: /usr/share/doc/lcfs/compose.yaml}
   - {src: bin/package/kubernetes/, dst: /usr/share/doc/lcfs/kubernetes/}
   - {src: bin/package/helm, dst: /usr/share/doc/lcfs/helm, type: tree}
   - {src: deploy/lcfs.toml, dst: /etc/lcfs/lcfs.toml, type: config|noreplace}

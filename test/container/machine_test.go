@@ -73,7 +73,8 @@ func startPodman(t *testing.T) shell {
 	}
 	t.Parallel()
 	s := shell{t, machine.Start(t, machine.Config{Names: []string{"a"}, Prepare: preparePodman,
-		Packages: []string{"podman", "runc", "netavark", "aardvark-dns", "iptables", "busybox-static"}})[0]}
+		Packages: []string{"podman", "docker-compose", "runc", "netavark", "aardvark-dns", "iptables",
+			"busybox-static"}})[0]}
 	s.WriteFile(t, "/root/lcfs_1_any.oci.tar", imageArchive(t, "one"))
 	self, err := os.ReadFile("/proc/self/exe")
 	must(t, err)

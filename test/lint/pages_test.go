@@ -47,6 +47,18 @@ func TestMap(t *testing.T) {
 	}
 }
 
+// TestPageShowsComposeFile holds that readers see the file that test/container runs.
+func TestPageShowsComposeFile(t *testing.T) {
+	file, err := os.ReadFile("../../deploy/compose.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const page = "docs/gateways/containers.md"
+	if !strings.Contains(readTree(t)[page], "```yaml\n"+string(file)+"```") {
+		t.Errorf("%s does not show deploy/compose.yaml as it is", page)
+	}
+}
+
 func TestMissing(t *testing.T) {
 	text := "`b.go`, `a/b.go` and `b/b.go`; `/b.go` in `a`, `.go`"
 	if got := missing(text, []string{"../../a/b.go"}); !slices.Equal(got, []string{"b/b.go"}) {
