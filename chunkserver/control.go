@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/internal/ownaddr"
 	"lcfs/internal/reach"
 	"lcfs/internal/status"
 	"lcfs/internal/version"
@@ -45,6 +47,7 @@ func (s *Server) runControlLoop(ctx context.Context) (err error) {
 	}
 	rival := duplicateGuard{s: s}
 	var leave removalNotices
+	hasReached := false // a master, in this round
 	s.masters.Search(ctx, func(visit context.Context, master *client.Visit) bool {
 		c := &controlStream{s: s, reports: make(chan *wire.Report, 16), orders: make(chan *wire.Order, maxOrders),
 			copies: make(chan *wire.Order, maxOrders)}
@@ -59,6 +62,7 @@ func (s *Server) runControlLoop(ctx context.Context) (err error) {
 		if ctx.Err() != nil {
 			return false
 		}
+		hasReached = hasReached || c.stream != nil
 		s.log.Info("no control stream", "master", master.Addr, "err", ended)
 		if leave.confirmsRemoval(c, time.Now()) {
 			err = lcfs.E("run chunkserver", lcfs.Unauthenticated, fmt.Errorf("%s %w", s.id, ErrLeft))
@@ -67,6 +71,10 @@ func (s *Server) runControlLoop(ctx context.Context) (err error) {
 		rival.yieldToDuplicate(ctx, c, ended)
 		return true
 	}, func(rounds int) time.Duration {
+		if !hasReached && rounds > 1 {
+			s.masters.SetAddrs(addOwnMachine(s.masters.Addrs()))
+		}
+		hasReached = false
 		if rounds == roundsToWarn && !rival.keptOut {
 			s.log.Warn(
 				`no master accepts this chunkserver; if the masters have moved, put lcfs-chunkserver.master = "HOST" `+
@@ -77,6 +85,19 @@ func (s *Server) runControlLoop(ctx context.Context) (err error) {
 		return min(leastPause<<min(rounds-1, 10), longestPause)
 	})
 	return err
+}
+
+// addOwnMachine adds the masters' ports on this machine. If all machines have new addresses, a
+// master here knows the way to the leader.
+func addOwnMachine(masters []string) []string {
+	all := slices.Clone(masters)
+	for _, addr := range masters {
+		host, port, _ := net.SplitHostPort(addr)
+		if own := net.JoinHostPort("127.0.0.1", port); !net.ParseIP(host).IsLoopback() && !slices.Contains(all, own) {
+			all = append(all, own)
+		}
+	}
+	return all
 }
 
 // noteMasters saves the masters' addresses for the next start.
@@ -411,5 +432,5 @@ func (s *Server) gossipHost() string {
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host, _, _ = net.SplitHostPort(s.Addr())
 	}
-	return net.JoinHostPort(host, port)
+	return net.JoinHostPort(ownaddr.Resolve(host), port)
 }

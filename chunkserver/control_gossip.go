@@ -11,16 +11,23 @@ import (
 // gossip is this server's membership in the gossip pool. Only the control loop uses it. Joining
 // runs in a goroutine of its own, because it takes long if members are silent.
 type gossip struct {
-	s       *Server
-	pool    *member.Pool
-	joining sync.WaitGroup
+	s          *Server
+	pool       *member.Pool
+	advertised string // by pool
+	joining    sync.WaitGroup
 }
 
+// addr returns the address of the gossip. It closes a pool that has an old one, since serf cannot
+// change it.
 func (g *gossip) addr() string {
+	present := g.s.gossipHost()
+	if present != g.advertised {
+		g.close()
+	}
 	if g.pool != nil {
 		return g.pool.Addr()
 	}
-	return g.s.gossipHost()
+	return present
 }
 
 // join joins the pool with the key and the members that the leader names. A failure only delays the
@@ -35,8 +42,9 @@ func (g *gossip) join(a *wire.Attached) {
 		}
 	}
 	if g.pool == nil {
+		g.advertised = g.s.gossipHost()
 		pool, err := member.Open(member.Config{
-			Name: g.s.id, Role: lcfs.RoleChunkserver, Bind: g.s.cfg.Gossip, Advertise: g.s.gossipHost(),
+			Name: g.s.id, Role: lcfs.RoleChunkserver, Bind: g.s.cfg.Gossip, Advertise: g.advertised,
 			Key: a.GossipKey, CID: g.s.identity.CID, Log: g.s.log,
 		})
 		if err != nil {

@@ -29,6 +29,8 @@ type Config struct {
 	Network     client.Network // zero = TCP
 	Cache       CacheConfig    // zero = no disk cache
 	Fallback    Fallback       // has chunks that the chunkservers lack; nil = none
+	// MastersDir, if not "", is a key directory that gets the masters' addresses when they change.
+	MastersDir string
 	// MapUsers and MapGroups give stored owners other ids on this machine. They hold for the mount,
 	// Root and CreateProject; Files has the stored ids.
 	MapUsers, MapGroups IDMap

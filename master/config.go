@@ -26,6 +26,9 @@ type Config struct {
 	Version   string // of lcfs, for /metrics and the status
 	Pprof     bool   // also serve profiles over HTTP
 
+	// Masters are further addresses (HOST:PORT) at which the other masters may be.
+	Masters []string
+
 	// Replicas and MinReplicas are the first settings of a new cluster; `lcfs set` changes them.
 	Replicas    int
 	MinReplicas int

@@ -83,11 +83,10 @@ func (d *duplicateCheck) duplicateError(original *wire.FindOriginalReply) error 
 // address.
 func (d *duplicateCheck) askAtRecordedAddr(ctx context.Context) bool {
 	self := d.m.self
-	before := self.MasterAddr(self.ID)
-	if before == "" || before == self.Addr || self.Private {
+	if !self.HasMoved() || self.Private {
 		return false
 	}
-	return d.askMasters(ctx, append([]string{before}, self.OtherMasters()...)...)
+	return d.askMasters(ctx, slices.Concat([]string{self.MasterAddr(self.ID)}, self.OtherMasters(), self.Told)...)
 }
 
 // watch asks for an original until ctx ends. It does not ask at an old address of this master: that
@@ -103,7 +102,7 @@ func (d *duplicateCheck) watch(ctx context.Context) {
 	}
 	d.askMasters(ctx, first...)
 	for wait.Sleep(ctx, originalEvery) == nil {
-		if leader, _, _ := self.Node.Leader(); leader == "" || self.MasterAddr(self.ID) != self.Addr {
+		if leader, _, _ := self.Node.Leader(); leader == "" || self.HasMoved() {
 			d.askMasters(ctx, self.OtherMasters()...)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/ownaddr"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/member"
@@ -40,7 +41,7 @@ func (g *gossip) open(m *Master, failed func(lcfs.ServerID)) error {
 		}}
 	if host, _, err := net.SplitHostPort(m.self.Addr); err == nil {
 		if _, port, err := net.SplitHostPort(m.cfg.Gossip); err == nil && port != "0" {
-			c.Advertise = net.JoinHostPort(host, port)
+			c.Advertise = net.JoinHostPort(ownaddr.Resolve(host), port)
 		}
 	}
 	pool, err := member.Open(c)

@@ -90,11 +90,11 @@ func (c Config) advertisedAddr(got string) (string, error) {
 
 // replaceUnspecifiedHost replaces an unspecified host by this machine's address.
 func replaceUnspecifiedHost(addr string) (string, error) {
-	host, port, err := net.SplitHostPort(addr)
+	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "", lcfs.E("find own address", lcfs.Invalid, err)
 	}
-	if ip := net.ParseIP(host); host != "" && (ip == nil || !ip.IsUnspecified()) {
+	if !listensEverywhere(addr) {
 		return addr, nil
 	}
 	return net.JoinHostPort(ownaddr.Default(), port), nil

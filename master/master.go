@@ -51,13 +51,14 @@ type Master struct {
 	serving  chan struct{}          // closed when this master leads or has found the leader
 	once     sync.Once              // closes serving
 	greeted  atomic.Pointer[string] // address of the leader at which this master has registered
+	hasMoved atomic.Bool            // the run ends because the machine has a new address
 	yielded  atomic.Int64           // Unix time at which this master gave up the lead because its disk was full
 }
 
 // Run runs the master whose data is in c.Dir until ctx ends or a fatal error occurs, and returns
 // that error. It calls ready, which may be nil, once the master serves. A master whose state has
-// parted from the others' starts again as a new Master, without another call of ready. A
-// master that finds itself to be a duplicate calls c.KeptOut, and waits for the end of ctx.
+// parted from the others', or whose machine has got a new address, starts again as a new Master,
+// without another call of ready. A master that finds itself to be a duplicate calls c.KeptOut, and waits for the end of ctx.
 //
 // Kinds: NotFound if the directory holds no master; Busy, VersionMismatch, Corrupt; NotPermitted if
 // c.Private is set and the cluster has other servers.
@@ -72,9 +73,15 @@ func Run(ctx context.Context, c Config, ready func(*Master)) error {
 	defer dir.Close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	for err = errAnew; errors.Is(err, errAnew) && ctx.Err() == nil; ready = nil {
+	var once sync.Once
+	readyOnce := func(m *Master) {
+		if ready != nil {
+			once.Do(func() { ready(m) })
+		}
+	}
+	for err = errAnew; errors.Is(err, errAnew) && ctx.Err() == nil; {
 		if err = dir.Forget(); err == nil {
-			err = runOnce(ctx, cancel, c, dir, ready)
+			err = runOnce(ctx, cancel, c, dir, readyOnce)
 		}
 	}
 	if errors.Is(err, errAnew) {
@@ -87,6 +94,7 @@ func newMaster(c Config, dir *datadir.Dir) *Master {
 	m := &Master{cfg: c, log: c.logger(), serving: make(chan struct{})}
 	m.parting.m, m.duplication.m = m, m
 	m.self = &local.Master{ID: lcfs.ServerID(dir.Identity.ID), Dir: dir, Network: c.Network, Log: m.log,
+		Told:    c.Masters,
 		Process: rand.Uint64(), Private: c.Private, Parted: m.parting.describe,
 		Version: cmp.Or(c.Version, version.Current())}
 	m.gate = access.NewGate(m.self, func() bool { return m.leading.Load() != nil })
@@ -192,10 +200,15 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 			return err
 		}
 	}
-	if err := m.serve(ctx, forGRPC, forEnrol, forLanes, ready); err != nil || !m.parting.kept.Load() {
+	switch err := m.serve(ctx, forGRPC, forEnrol, forLanes, ready); {
+	case err != nil:
 		return err
+	case m.parting.kept.Load():
+		return m.parting.leaveConsensus()
+	case m.hasMoved.Load():
+		return errAnew
 	}
-	return m.parting.leaveConsensus()
+	return nil
 }
 
 // checkPrivate refuses Config.Private for a cluster with servers on other machines. A private
@@ -254,6 +267,15 @@ func (m *Master) followLeadership(ctx context.Context) {
 }
 
 func (m *Master) markServing() { m.once.Do(func() { close(m.serving) }) }
+
+func (m *Master) isServing() bool {
+	select {
+	case <-m.serving:
+		return true
+	default:
+		return false
+	}
+}
 
 // currentLeader returns the present term. If this master does not lead, it returns Kind Unavailable
 // with the leader's name and address.

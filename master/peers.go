@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -55,7 +56,7 @@ func (s *raftStream) checkPeer(id string) error {
 	return err
 }
 
-// Dial connects to another master at the address in the state.
+// Dial connects to another master at its present address.
 func (s *raftStream) Dial(ctx context.Context, to lcfs.ServerID) (net.Conn, error) {
 	addr := s.m.self.MasterAddr(to)
 	if addr == "" {
@@ -75,25 +76,22 @@ func (s *raftStream) Dial(ctx context.Context, to lcfs.ServerID) (net.Conn, erro
 
 const registerEvery = 500 * time.Millisecond
 
-// registerWithLeader tells the leader this master's address and raft name, once per start. The
-// leader then makes this master a member, and the others can find it. A master that leads registers
-// itself in recordOwnAddr.
+// registerWithLeader tells the leader this master's address and raft name: after the start, and
+// whenever the state has another address. The leader then makes this master a member, and the
+// others can find it. A master that leads registers itself in recordOwnAddr.
 func (m *Master) registerWithLeader(ctx context.Context) {
-	tick := time.NewTicker(registerEvery)
-	defer tick.Stop()
-	for n := 0; ; n++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-m.serving:
-			return
-		case <-tick.C:
-		}
-		addrs := m.self.OtherMasters()
-		if len(addrs) == 0 || m.leading.Load() != nil {
+	for n := 0; wait.Sleep(ctx, registerEvery) == nil; n++ {
+		isRegistered := m.isServing() && !m.self.HasMoved()
+		if isRegistered || m.leading.Load() != nil {
 			continue
 		}
-		addr := addrs[n%len(addrs)]
+		addr := m.self.FindLeader(ctx)
+		if others := m.self.OtherMasters(); addr == "" && len(others) > 0 {
+			addr = others[n%len(others)] // a far master answers too late, and an old one does not say that it leads
+		}
+		if addr == "" {
+			continue
+		}
 		if err := m.registerAt(ctx, addr); err != nil {
 			m.log.Debug("not registered yet", "addr", addr, "err", err)
 			continue

@@ -62,7 +62,8 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 	}
 	running.Go(func() { m.web.Run(ctx) })
 	running.Go(func() { m.registerWithLeader(ctx) })
-	running.Go(func() { m.self.SearchLeader(ctx) })
+	running.Go(func() { m.self.Search(ctx) })
+	running.Go(func() { m.watchOwnAddr(ctx, cancel) })
 	running.Go(func() { m.gate.Watch(ctx) })
 	running.Go(func() { m.footprints.Watch(ctx) })
 	running.Go(func() { m.authority.KeepRenewed(ctx) })
@@ -74,9 +75,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 	running.Go(func() {
 		select {
 		case <-m.serving:
-			if ready != nil {
-				ready(m)
-			}
+			ready(m)
 		case <-ctx.Done():
 		}
 	})

@@ -1,12 +1,16 @@
 package keydir
 
 import (
+	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
+	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 )
 
@@ -18,6 +22,8 @@ const (
 	mastersFile = "masters"
 )
 
+const mastersEvery = 5 * time.Second
+
 // ReadMasters returns the masters' addresses, or none if dir has no record of them.
 func ReadMasters(dir string) ([]string, error) {
 	b, err := disk.ReadSmall(filepath.Join(dir, mastersFile))
@@ -25,6 +31,30 @@ func ReadMasters(dir string) ([]string, error) {
 		return nil, nil
 	}
 	return strings.Fields(string(b)), err
+}
+
+// KeepMasters saves the masters' addresses whenever they change, and once more when ctx ends: a
+// process may outlive all masters that it has started with.
+func KeepMasters(ctx context.Context, dir string, masters func() []string, log *slog.Logger) {
+	tick := wait.NewTicker(mastersEvery)
+	defer tick.Stop()
+	var kept []string
+	for isLast := false; ; {
+		if now := masters(); len(now) > 0 && !slices.Equal(now, kept) {
+			if err := SaveMasters(dir, now); err != nil {
+				log.Warn("the masters' addresses are not saved", "err", err)
+			}
+			kept = now
+		}
+		if isLast {
+			return
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			isLast = true
+		}
+	}
 }
 
 // SaveMasters records the masters' addresses, if they have changed.

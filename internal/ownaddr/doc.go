@@ -1,3 +1,3 @@
 // Package ownaddr finds the IP address under which other machines reach this machine. It sends
-// nothing: connecting a UDP socket only looks for the route.
+// nothing but lookups of names: connecting a UDP socket only looks for the route.
 package ownaddr

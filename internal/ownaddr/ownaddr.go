@@ -1,18 +1,29 @@
 package ownaddr
 
 import (
+	"context"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
+	"time"
+
+	"lcfs/internal/lookup"
+	"lcfs/internal/wait"
 )
 
-const loopback = "127.0.0.1"
+const (
+	loopback       = "127.0.0.1"
+	outside        = "192.0.2.1:9" // an address for documentation (RFC 5737)
+	watchEvery     = 2 * time.Second
+	lookupPatience = 500 * time.Millisecond
+)
 
 // Default returns this machine's address on the default route. Without a default route it returns
 // the first global address, and without that the loopback address.
 func Default() string {
-	if host, ok := sourceAddressFor("192.0.2.1:9"); ok { // an address for documentation (RFC 5737)
+	if host, ok := sourceAddressFor(outside); ok {
 		return host
 	}
 	all, _ := net.InterfaceAddrs()
@@ -24,15 +35,85 @@ func Default() string {
 	return loopback
 }
 
-// Toward returns the address from which this machine talks to the first peer (HOST:PORT) that has a
-// route. Without such a peer it returns the loopback address.
+// Toward returns the address from which this machine talks to the first peer (HOST:PORT) on the
+// network. It returns the loopback address only if all peers are written as this machine's loopback:
+// a name that leads there, as a machine's own name does on Debian, means more to other machines.
 func Toward(peers []string) string {
+	isAlone := true
 	for _, peer := range peers {
-		if host, ok := sourceAddressFor(peer); ok {
-			return host
+		host, _, _ := net.SplitHostPort(peer)
+		if isLoopback(host) {
+			continue
+		}
+		isAlone = false
+		for _, ip := range lookUp(host) {
+			if source, ok := sourceAddressFor(netip.AddrPortFrom(ip, 9).String()); ok && !isLoopback(source) {
+				return source
+			}
+		}
+	}
+	if !isAlone {
+		return Default()
+	}
+	for _, peer := range peers {
+		if source, ok := sourceAddressFor(peer); ok {
+			return source
 		}
 	}
 	return loopback
+}
+
+// Resolve returns the IP address that other machines mean by host, which is a name or an address of
+// this machine.
+func Resolve(host string) string {
+	if isLoopback(host) {
+		return host
+	}
+	ips := slices.DeleteFunc(slices.Clone(lookUp(host)), netip.Addr.IsLoopback)
+	if len(ips) == 0 {
+		return Default()
+	}
+	return ips[max(0, slices.IndexFunc(ips, netip.Addr.Is4))].String()
+}
+
+// AwaitSuccessor returns the address that this machine gets in place of host, which is a result of
+// Default. It returns "" when ctx ends. An address on the default route stays as long as the machine
+// has it, even if that route changes. Any other address gives way to one on that route.
+func AwaitSuccessor(ctx context.Context, host string) string {
+	routed, _ := sourceAddressFor(outside)
+	isFallback := routed != host
+	for wait.Sleep(ctx, watchEvery) == nil {
+		next := Default()
+		if next == host || isLoopback(next) {
+			continue
+		}
+		routed, _ = sourceAddressFor(outside)
+		isBetter := isLoopback(host) || (isFallback && next == routed)
+		if isBetter || hasLost(host) {
+			return next
+		}
+	}
+	return ""
+}
+
+func hasLost(host string) bool {
+	all, err := net.InterfaceAddrs()
+	return err == nil && !slices.ContainsFunc(all, func(addr net.Addr) bool {
+		n, ok := addr.(*net.IPNet)
+		return ok && n.IP.String() == host
+	})
+}
+
+func isLoopback(host string) bool {
+	return host == "" || strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
+}
+
+// lookUp returns the addresses of host, or none if the name servers are slow.
+func lookUp(host string) []netip.Addr {
+	ctx, cancel := context.WithTimeout(context.Background(), lookupPatience)
+	defer cancel()
+	ips, _ := lookup.Addrs(ctx, host) // the callers have a default
+	return ips
 }
 
 func sourceAddressFor(peer string) (host string, ok bool) {

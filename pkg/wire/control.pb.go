@@ -10726,7 +10726,8 @@ func (x *RecordOffsiteReply) GetCopies() uint32 {
 
 type UnderstandsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Searches      bool                   `protobuf:"varint,1,opt,name=searches,proto3" json:"searches,omitempty"`
+	Searches      bool                   `protobuf:"varint,1,opt,name=searches,proto3" json:"searches,omitempty"` // the caller misses a leader or another master
+	Hints         []string               `protobuf:"bytes,2,rep,name=hints,proto3" json:"hints,omitempty"`        // of a search: addresses at which masters may be, the caller's first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10768,6 +10769,13 @@ func (x *UnderstandsRequest) GetSearches() bool {
 	return false
 }
 
+func (x *UnderstandsRequest) GetHints() []string {
+	if x != nil {
+		return x.Hints
+	}
+	return nil
+}
+
 type UnderstandsReply struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Newest         uint32                 `protobuf:"varint,1,opt,name=newest,proto3" json:"newest,omitempty"`                     // the greatest kind that this master knows
@@ -10785,8 +10793,12 @@ type UnderstandsReply struct {
 	StateFileBytes uint64                 `protobuf:"varint,20,opt,name=state_file_bytes,json=stateFileBytes,proto3" json:"state_file_bytes,omitempty"`
 	Now            int64                  `protobuf:"varint,21,opt,name=now,proto3" json:"now,omitempty"`                                   // by this master's clock; masters up to 0.4 send 0
 	CannotStart    string                 `protobuf:"bytes,22,opt,name=cannot_start,json=cannotStart,proto3" json:"cannot_start,omitempty"` // why the master could not start again
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The answer to a search also has these; masters up to 0.5 send none.
+	Hints         []string `protobuf:"bytes,23,rep,name=hints,proto3" json:"hints,omitempty"`       // as in the request
+	Process       uint64   `protobuf:"fixed64,24,opt,name=process,proto3" json:"process,omitempty"` // as in FindOriginalRequest
+	Incarnation   uint32   `protobuf:"varint,25,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UnderstandsReply) Reset() {
@@ -10922,6 +10934,27 @@ func (x *UnderstandsReply) GetCannotStart() string {
 		return x.CannotStart
 	}
 	return ""
+}
+
+func (x *UnderstandsReply) GetHints() []string {
+	if x != nil {
+		return x.Hints
+	}
+	return nil
+}
+
+func (x *UnderstandsReply) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
+}
+
+func (x *UnderstandsReply) GetIncarnation() uint32 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
 }
 
 // FindOriginalRequest asks whether another process runs as the master `id`. Any other master passes
@@ -15582,9 +15615,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05disks\x18\x03 \x03(\v2\x14.lcfs.v1.OffsiteDiskR\x05disks\x12!\n" +
 	"\fkeeps_losses\x18\x04 \x01(\bR\vkeepsLosses\x12\x12\n" +
 	"\x04keep\x18\x06 \x01(\tR\x04keep\x12\x16\n" +
-	"\x06copies\x18\a \x01(\rR\x06copies\"0\n" +
+	"\x06copies\x18\a \x01(\rR\x06copies\"F\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
-	"\bsearches\x18\x01 \x01(\bR\bsearches\"\xb5\x03\n" +
+	"\bsearches\x18\x01 \x01(\bR\bsearches\x12\x14\n" +
+	"\x05hints\x18\x02 \x03(\tR\x05hints\"\x87\x04\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -15601,7 +15635,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\town_bytes\x18\x13 \x01(\x04R\bownBytes\x12(\n" +
 	"\x10state_file_bytes\x18\x14 \x01(\x04R\x0estateFileBytes\x12\x10\n" +
 	"\x03now\x18\x15 \x01(\x03R\x03now\x12!\n" +
-	"\fcannot_start\x18\x16 \x01(\tR\vcannotStart\"\xa6\x01\n" +
+	"\fcannot_start\x18\x16 \x01(\tR\vcannotStart\x12\x14\n" +
+	"\x05hints\x18\x17 \x03(\tR\x05hints\x12\x18\n" +
+	"\aprocess\x18\x18 \x01(\x06R\aprocess\x12 \n" +
+	"\vincarnation\x18\x19 \x01(\rR\vincarnation\"\xa6\x01\n" +
 	"\x13FindOriginalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\x06R\aprocess\x12\x12\n" +

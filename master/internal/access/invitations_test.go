@@ -37,7 +37,7 @@ func TestInvitationBesideOlderMaster(t *testing.T) {
 			Body: &state.PutKeyring{Keyring: state.Keyring{Serial: 1, Data: ring.Bytes()}}})
 	})
 	i := &Issuer{Term: term.New(t.Context(), term.Config{State: machine, Log: log,
-		Ask: func(context.Context, string) (*wire.UnderstandsReply, error) {
+		Ask: func(context.Context, lcfs.ServerID) (*wire.UnderstandsReply, error) {
 			return &wire.UnderstandsReply{Newest: uint32(state.WithProjects)}, nil
 		}})}
 	_, proof := owner.Sign(keys.Claim{Machine: "client-1"})

@@ -87,9 +87,12 @@ func (i *Issuer) createToken(volume lcfs.VolumeNumber, role lcfs.Role, ttl time.
 func (i *Issuer) hasOlderMaster() bool {
 	var older atomic.Bool
 	var asked sync.WaitGroup
-	for _, addr := range i.Self.OtherMasters() {
+	for _, s := range i.Self.Servers() {
+		if s.Role != lcfs.RoleMaster || s.ID == i.Self.ID || s.State == state.ServerLeft {
+			continue
+		}
 		asked.Go(func() {
-			if r, err := i.Self.Ask(i.Term.Context(), addr); err == nil && !r.SharedTokens {
+			if r, err := i.Self.Ask(i.Term.Context(), s.ID); err == nil && !r.SharedTokens {
 				older.Store(true)
 			}
 		})

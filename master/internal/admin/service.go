@@ -119,8 +119,8 @@ func findLastEvents(v *state.View, n uint64, hides func(state.Event) bool) (afte
 
 // Understands tells another master this master's version and condition.
 func (s *Service) Understands(ctx context.Context, r *wire.UnderstandsRequest) (*wire.UnderstandsReply, error) {
-	if _, caller, err := wire.Peer(ctx); err == nil && r.Searches {
-		return s.Self.AnswerSearch(lcfs.ServerID(caller)), nil
+	if role, caller, _ := wire.Peer(ctx); role == lcfs.RoleMaster && r.Searches {
+		return s.Self.AnswerSearch(lcfs.ServerID(caller), r.Hints), nil
 	}
 	return s.Self.Answer(), nil
 }

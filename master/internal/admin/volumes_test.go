@@ -29,7 +29,7 @@ func TestSuspendBesideOlderMaster(t *testing.T) {
 		l.Do(&state.PutServer{Server: older})
 	})
 	l := &Leader{Term: term.New(t.Context(), term.Config{State: machine, Log: log,
-		Ask: func(context.Context, string) (*wire.UnderstandsReply, error) {
+		Ask: func(context.Context, lcfs.ServerID) (*wire.UnderstandsReply, error) {
 			return &wire.UnderstandsReply{Newest: uint32(state.WithEdits)}, nil
 		}})}
 	if _, err := l.suspendVolume(1, false); lcfs.KindOf(err) != lcfs.VersionMismatch ||

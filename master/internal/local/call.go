@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
 
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -21,15 +23,25 @@ func callAll[M, R any](masters []M, call func(M) R) []R {
 	return results
 }
 
-// callAdmin makes one call to the master at addr, on a connection of its own.
+// callAdmin makes one call to the master at addr, on a connection of its own. It also returns the
+// name in that master's certificate.
 func callAdmin[Q, R any](ctx context.Context, m *Master, addr string, timeout time.Duration,
-	method func(wire.AdminClient, context.Context, Q, ...grpc.CallOption) (*R, error), q Q) (*R, error) {
+	method func(wire.AdminClient, context.Context, Q, ...grpc.CallOption) (*R, error), q Q) (*R, lcfs.ServerID, error) {
 	conn, err := m.Dial(addr)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return method(wire.NewAdminClient(conn), ctx, q)
+	var other peer.Peer
+	r, err := method(wire.NewAdminClient(conn), ctx, q, grpc.Peer(&other))
+	if err != nil {
+		return nil, "", err
+	}
+	_, id, err := wire.Peer(peer.NewContext(ctx, &other))
+	if err != nil {
+		return nil, "", err
+	}
+	return r, lcfs.ServerID(id), nil
 }

@@ -54,7 +54,7 @@ func (m *Master) incarnation() uint32 {
 }
 
 // FindOriginal answers OriginalQuestion of another process, or of this one. The original is the
-// process that answers at the address which the state has for the asking master.
+// process that answers at MasterAddr of the asking master.
 func (m *Master) FindOriginal(ctx context.Context, q *wire.FindOriginalRequest) *wire.FindOriginalReply {
 	id, r := lcfs.ServerID(q.Id), &wire.FindOriginalReply{Masters: m.Masters()}
 	switch addr := m.MasterAddr(id); {
@@ -97,6 +97,6 @@ func (m *Master) AskForOriginal(ctx context.Context, q *wire.FindOriginalRequest
 // askForOriginal returns nil if the master does not answer, or is of an older release.
 func (m *Master) askForOriginal(ctx context.Context, addr string, q *wire.FindOriginalRequest,
 	timeout time.Duration) *wire.FindOriginalReply {
-	r, _ := callAdmin(ctx, m, addr, timeout, wire.AdminClient.FindOriginal, q)
+	r, _, _ := callAdmin(ctx, m, addr, timeout, wire.AdminClient.FindOriginal, q)
 	return r
 }

@@ -20,8 +20,9 @@ import (
 // serves a request.
 type Master struct {
 	ID      lcfs.ServerID
-	Addr    string // under which other processes reach this master
-	Version string // of lcfs
+	Addr    string   // under which other processes reach this master
+	Told    []string // further addresses at which masters may be
+	Version string   // of lcfs
 	Dir     *datadir.Dir
 	Process uint64 // random: tells this process from another with the same ID
 	State   *state.Machine
@@ -37,6 +38,7 @@ type Master struct {
 	room       disk.Room // of Dir
 	duplicates duplicates
 	search     search
+	book       book
 }
 
 // CID returns the cluster's id.
@@ -82,10 +84,11 @@ func (m *Master) AwaitsThird(id lcfs.ServerID) (marked bool) {
 	return marked && m.Voters() == 1
 }
 
-// MasterAddr returns the address of a master, or "" if the state has none.
+// MasterAddr returns the address of a master, or "" if it has none. That is the address in the
+// state, unless the search has found the master elsewhere.
 func (m *Master) MasterAddr(id lcfs.ServerID) string {
 	if row, ok := m.Server(id); ok && row.Role == lcfs.RoleMaster {
-		return row.Addr
+		return m.book.findAddr(row)
 	}
 	return ""
 }
@@ -102,9 +105,10 @@ func (m *Master) LeaderAddr() string {
 // OtherMasters returns the addresses of the other masters. Until the state has any, it returns the
 // addresses from the time when this master joined.
 func (m *Master) OtherMasters() (addrs []string) {
-	for _, s := range m.Servers() {
-		if s.Role == lcfs.RoleMaster && s.ID != m.ID && s.State != state.ServerLeft && s.Addr != "" {
-			addrs = append(addrs, s.Addr)
+	for _, row := range m.Servers() {
+		isOther := row.Role == lcfs.RoleMaster && row.ID != m.ID
+		if isOther && row.State != state.ServerLeft && row.Addr != "" {
+			addrs = append(addrs, m.book.findAddr(row))
 		}
 	}
 	if len(addrs) == 0 {

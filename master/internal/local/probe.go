@@ -37,9 +37,13 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 	}
 	all := []status.Master{}
 	for _, row := range rows {
-		if row.Role == lcfs.RoleMaster && row.State != state.ServerLeft {
-			all = append(all, status.Master{ID: row.ID, Addr: row.Addr, Leader: row.ID == leader, Votes: votes[row.ID]})
+		if row.Role != lcfs.RoleMaster || row.State == state.ServerLeft {
+			continue
 		}
+		if leader == "" { // only a leader can record a new address
+			row.Addr = m.book.findAddr(row)
+		}
+		all = append(all, status.Master{ID: row.ID, Addr: row.Addr, Leader: row.ID == leader, Votes: votes[row.ID]})
 	}
 	all = callAll(all, func(s status.Master) status.Master {
 		s.Duplicate = m.Duplicate(s.ID)
@@ -47,6 +51,7 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 			m.probeMaster(ctx, &s)
 			return s
 		}
+		s.Addr = m.Addr
 		s.Unreachable = !m.Node.IsReachable() || leader == "" && m.search.isUnreachableByPeer()
 		s.Alive, s.Disk, s.Parted, s.Version = !s.Unreachable, m.diskSpace(), m.Parted(), m.Version
 		s.CannotStart = m.findStartProblem()
@@ -69,13 +74,18 @@ func (m *Master) probeMaster(ctx context.Context, other *status.Master) {
 	soon, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	raw, err := m.Network.Dial(soon, other.Addr)
+	runs := func() bool { return m.search.hasCalled(other.ID) || m.Node.Hears(ctx, other.ID) }
 	if err != nil {
-		other.Unreachable = m.search.hasCalled(other.ID) || m.Node.Hears(ctx, other.ID)
+		other.Unreachable = runs()
 		return
 	}
 	defer raw.Close()
 	conn := tls.Client(raw, m.Dir.Identity.ClientTLS(lcfs.RoleMaster, string(other.ID)))
 	err = conn.HandshakeContext(soon)
+	if lcfs.KindOf(err) == lcfs.Unauthenticated { // another server has the address
+		other.Unreachable = runs()
+		return
+	}
 	if err == nil {
 		other.Certificate = status.NewCertificate(conn.ConnectionState().PeerCertificates[0], nil)
 	}
@@ -141,8 +151,13 @@ func sumFiles(dir string) (sum int64) {
 }
 
 // Ask asks another master for its version and its condition.
-func (m *Master) Ask(ctx context.Context, addr string) (*wire.UnderstandsReply, error) {
-	return callAdmin(ctx, m, addr, AskTimeout, wire.AdminClient.Understands, &wire.UnderstandsRequest{})
+func (m *Master) Ask(ctx context.Context, id lcfs.ServerID) (*wire.UnderstandsReply, error) {
+	addr := m.MasterAddr(id)
+	r, from, err := callAdmin(ctx, m, addr, AskTimeout, wire.AdminClient.Understands, &wire.UnderstandsRequest{})
+	if err == nil && from != id {
+		return nil, lcfs.Errorf("ask master", lcfs.Unavailable, "%s answers at %s, not %s", from, addr, id)
+	}
+	return r, err
 }
 
 // AskVersions returns the result of ProbeMasters with the versions of the masters that answer.
@@ -153,7 +168,7 @@ func (m *Master) AskVersions(ctx context.Context, probed []status.Master) []stat
 		if s.ID == m.ID || s.Leaf == nil { // a master that has not finished a handshake would cost the whole timeout
 			return s
 		}
-		if r, err := m.Ask(ctx, s.Addr); err == nil {
+		if r, err := m.Ask(ctx, s.ID); err == nil {
 			s.Version = version.OfPeer(r.Build)
 		}
 		return s

@@ -2,10 +2,13 @@ package local
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -16,7 +19,13 @@ const (
 	// A call or an answer counts for this long, which covers the time between two rounds.
 	searchCounts = 4 * time.Second
 	missedAfter  = 2 // rounds in a row without a master's answer
+	slowRounds   = 5 // a master that knows a leader searches only in one of so many rounds
+	warnAfter    = 5 // rounds in a row without any answer
 )
+
+// AdviceIfMoved names the step that lets masters find each other at new addresses.
+const AdviceIfMoved = "if the masters have new addresses, start one of them with --master and the others' addresses: " +
+	"see 'Changing addresses' in docs/03-cluster.md"
 
 // search holds the results of the calls that masters without a leader make. The zero value is
 // ready.
@@ -31,15 +40,27 @@ type search struct {
 	refused time.Time
 }
 
-// SearchLeader calls the other masters every second while raft names no leader, until ctx ends.
-func (m *Master) SearchLeader(ctx context.Context) {
+// Search calls the other masters every second while raft names no leader, and less often while this
+// master misses another one. It returns when ctx ends.
+func (m *Master) Search(ctx context.Context) {
 	tick := time.NewTicker(searchEvery)
 	defer tick.Stop()
-	for {
-		if id, _, _ := m.Node.Leader(); id != "" {
-			m.search.noteLeader()
+	never := func(*wire.UnderstandsReply) bool { return false }
+	for round, alone := 1, 0; ; round++ {
+		if id, _, _ := m.Node.Leader(); id == "" {
+			answers := m.callOthers(ctx, never)
+			m.search.noteRound(answers)
+			if alone++; slices.ContainsFunc(answers, func(a answer) bool { return a.reply != nil }) {
+				alone = 0
+			}
+			if alone == warnAfter && len(answers) > 0 {
+				m.Log.Warn("no other master answers; "+AdviceIfMoved, "tried", m.listHints())
+			}
 		} else {
-			m.search.noteRound(m.callOthers(ctx, func(*wire.UnderstandsReply) bool { return false }))
+			m.search.noteLeader()
+			if alone = 0; round%slowRounds == 0 && m.missesPeer() {
+				m.callOthers(ctx, never)
+			}
 		}
 		select {
 		case <-tick.C:
@@ -49,43 +70,88 @@ func (m *Master) SearchLeader(ctx context.Context) {
 	}
 }
 
+// missesPeer reports whether another master is not at its address in the state. Only a leader hears
+// all masters.
+func (m *Master) missesPeer() bool {
+	_, leads, _ := m.Node.Leader()
+	return slices.ContainsFunc(m.listSoughtRows(), func(row state.Server) bool {
+		isSilent := leads && row.ID != m.ID && !m.Node.HasHeard(row.ID)
+		return isSilent || m.book.findAddr(row) != row.Addr
+	})
+}
+
 // FindLeader asks the other masters, and returns the address of the one that leads, or "". Raft
 // names no leader on a master to which the leader cannot connect.
 func (m *Master) FindLeader(ctx context.Context) string {
-	for addr, r := range m.callOthers(ctx, (*wire.UnderstandsReply).GetLeads) {
-		if r.GetLeads() {
-			return addr
+	for _, a := range m.callOthers(ctx, (*wire.UnderstandsReply).GetLeads) {
+		if a.reply.GetLeads() {
+			return a.addr
 		}
 	}
 	return ""
 }
 
-// callOthers returns the answers of the other masters by address, nil for a master that gave none.
-// It stops waiting once an answer is enough.
-func (m *Master) callOthers(ctx context.Context,
-	enough func(*wire.UnderstandsReply) bool) map[string]*wire.UnderstandsReply {
+// answer is the result of one call of the search.
+type answer struct {
+	addr  string
+	from  lcfs.ServerID
+	reply *wire.UnderstandsReply // nil if no other master has answered
+}
+
+// callOthers calls all addresses at which a master may be, and updates the book. It stops waiting
+// once an answer is enough.
+func (m *Master) callOthers(ctx context.Context, enough func(*wire.UnderstandsReply) bool) []answer {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	addrs := m.OtherMasters()
-	replies := callAll(addrs, func(addr string) *wire.UnderstandsReply {
-		q := &wire.UnderstandsRequest{Searches: true}
-		r, err := callAdmin(ctx, m, addr, AskTimeout, wire.AdminClient.Understands, q)
-		if err == nil && enough(r) {
+	q := &wire.UnderstandsRequest{Searches: true, Hints: m.listOwnHints()}
+	answers := callAll(m.listHints(), func(addr string) answer {
+		r, from, err := callAdmin(ctx, m, addr, AskTimeout, wire.AdminClient.Understands, q)
+		m.search.noteRefusal(wire.FromStatus(err))
+		if err != nil || from == m.ID || m.isOfOtherIncarnation(r) {
+			return answer{addr: addr}
+		}
+		m.book.noteHints(from, r.Hints)
+		if enough(r) {
 			cancel()
 		}
-		m.search.noteRefusal(wire.FromStatus(err))
-		return r
+		return answer{addr, from, r}
 	})
-	answers := map[string]*wire.UnderstandsReply{}
-	for i, addr := range addrs {
-		answers[addr] = replies[i]
+	if !errors.Is(ctx.Err(), context.Canceled) { // otherwise some master had no time to answer
+		m.updateBook(answers)
 	}
 	return answers
 }
 
-// AnswerSearch returns this master's reply to a master that knows no leader.
-func (m *Master) AnswerSearch(caller lcfs.ServerID) *wire.UnderstandsReply {
+// isOfOtherIncarnation reports whether a restore lies between this master and the one that has
+// answered. Both then have the same authority, and maybe the same names. A new master has no
+// incarnation yet.
+func (m *Master) isOfOtherIncarnation(r *wire.UnderstandsReply) bool {
+	own := m.incarnation()
+	return own != 0 && r.Incarnation != 0 && r.Incarnation != own
+}
+
+func (m *Master) updateBook(answers []answer) {
+	byID := map[lcfs.ServerID][]answer{}
+	for _, a := range answers {
+		byID[a.from] = append(byID[a.from], a)
+	}
+	for _, row := range m.listSoughtRows() {
+		if found := m.book.noteAnswers(row, byID[row.ID]); found != "" {
+			m.Log.Info("a master answers at another address", "server", row.ID, "old", row.Addr, "new", found)
+		}
+	}
+}
+
+// AnswerSearch returns this master's reply to a master that searches, and keeps the caller's hints.
+func (m *Master) AnswerSearch(caller lcfs.ServerID, hints []string) *wire.UnderstandsReply {
 	r, addr, s := m.Answer(), m.MasterAddr(caller), &m.search
+	r.Hints, r.Process, r.Incarnation = m.listOwnHints(), m.Process, m.incarnation()
+	if caller == m.ID {
+		return r
+	}
+	if m.book.noteHints(caller, hints); len(hints) > 0 {
+		addr = hints[0]
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.called == nil {
@@ -134,15 +200,15 @@ func (s *search) noteLeader() {
 	s.led, s.silent, s.missed = time.Now(), nil, time.Time{}
 }
 
-func (s *search) noteRound(answers map[string]*wire.UnderstandsReply) {
+func (s *search) noteRound(answers []answer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	silent := map[string]int{}
-	for addr, r := range answers {
-		if r == nil {
-			silent[addr] = s.silent[addr] + 1
+	for _, a := range answers {
+		if a.reply == nil {
+			silent[a.addr] = s.silent[a.addr] + 1
 		}
-		if r.GetMissesCaller() {
+		if a.reply.GetMissesCaller() {
 			s.missed = time.Now()
 		}
 	}

@@ -22,6 +22,7 @@ const (
 // diagnosis has all facts from which the health of a cluster follows.
 type diagnosis struct {
 	*status.Cluster
+	self      lcfs.ServerID // the leader
 	backlog   *replicas.Backlog
 	replacing bool            // the cluster's authority is being replaced
 	fullOn    time.Time       // when the chunkservers' disks will be full; zero: not soon
@@ -46,7 +47,7 @@ type diagnosis struct {
 func (d *diagnosis) judgeHealth() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkProjectReplicas(), d.checkSpace(),
 		d.checkMastersDisks(), d.checkMasters(), d.checkMastersFiles(), d.checkDivergedMasters(),
-		d.checkDuplicates(), d.checkPorts(),
+		d.checkDuplicates(), d.checkPorts(), checkLookups(d.Cluster, d.self),
 		d.checkUnreportedServers(), d.checkChunkservers(), d.checkFullServers(), d.checkZones(),
 		d.checkFillingServers(), d.checkCertificates(), d.checkCrashes(), d.checkLostLocks(), d.checkWaitingChanges(),
 		checkProjectQuotas(d.Projects, ""), d.checkCoding(), d.checkBackups(), d.checkDestinations(),
@@ -228,8 +229,8 @@ func describeUnreachableMaster(m *status.Master, health, callers string) status.
 }
 
 func adviseOpeningPort(m *status.Master) string {
-	return fmt.Sprintf("open TCP port %s in the firewall of %s, and check that %s is its address", m.Port(),
-		cmp.Or(m.Host, "its machine"), m.Addr)
+	return adviseIfUnreached(m.Addr, fmt.Sprintf("open TCP port %s in the firewall of %s, and check that %s is its address",
+		m.Port(), cmp.Or(m.Host, "its machine"), m.Addr))
 }
 
 // checkMastersFiles reports the masters that run, but could not start again.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"lcfs/internal/lookup"
 	"lcfs/internal/status"
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/consensus"
@@ -51,7 +52,8 @@ func WithoutLeader(ctx context.Context, self *local.Master) *status.Cluster {
 		}
 	}
 	absent := describeAbsentMasters(s.Masters, self.ID)
-	s.Health, s.Reasons = status.Unavailable, append([]status.Reason{whyNoLeader(self, s.Masters)}, absent...)
+	s.Health, s.Reasons = status.Unavailable, slices.Concat([]status.Reason{whyNoLeader(self, s.Masters)}, absent,
+		checkLookups(s, self.ID))
 	return s
 }
 
@@ -92,8 +94,18 @@ func whyNoLeader(self *local.Master, all []status.Master) status.Reason {
 			"start the masters that are dead: they decide. If all run, see 'Masters differ' in docs/12-repair.md")
 	}
 	remedy := "wait some seconds for the election; if it brings no leader, see the logs of the masters"
+	isSilent := func(m status.Master) bool { return m.Votes && !m.Alive && !m.Unreachable }
+	lacksAddress := slices.IndexFunc(all, func(m status.Master) bool {
+		t := lookup.FindTrouble(m.Addr)
+		return m.Votes && t.What != "" && !t.HasAddress
+	})
 	switch {
-	case slices.ContainsFunc(all, func(m status.Master) bool { return m.Votes && !m.Alive && !m.Unreachable }):
+	case lacksAddress >= 0:
+		remedy = adviseIfUnreached(all[lacksAddress].Addr, remedy)
+	case self.HasMoved() && slices.ContainsFunc(all, isSilent):
+		remedy = fmt.Sprintf("this master has the new address %s, and more than half of all masters have to run and find "+
+			"each other; %s", self.Addr, local.AdviceIfMoved)
+	case slices.ContainsFunc(all, isSilent):
 		remedy = "start the masters that do not answer: more than half of all have to run. If they run, this machine is " +
 			"cut off: run 'lcfs status' on theirs. If they are gone for good, see docs/12-repair.md"
 	case slices.ContainsFunc(all, func(m status.Master) bool { return m.Votes && m.Unreachable }):

@@ -43,8 +43,8 @@ func (d *diagnosis) checkPorts() (out []status.Reason) {
 		}
 		if u := c.Unreached; u != nil {
 			out = append(out, newReason(c.ID, status.Degraded, u.Describe(c.ID, c.Host, c.Addr),
-				fmt.Sprintf("open TCP port %d in the firewall of %s and on the way there; "+
-					"if %s is the wrong address, start %s with --advertise", u.Port, cmp.Or(c.Host, host), host, c.ID)))
+				adviseIfUnreached(c.Addr, fmt.Sprintf("open TCP port %d in the firewall of %s and on the way there; "+
+					"if %s is the wrong address, start %s with --advertise", u.Port, cmp.Or(c.Host, host), host, c.ID))))
 		}
 		if _, port, err := net.SplitHostPort(c.ClosedGossip); err == nil {
 			out = append(out, newReason(c.ID, status.Healthy,

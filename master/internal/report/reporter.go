@@ -74,7 +74,7 @@ func (r *Reporter) askMasters() {
 			if s.Role != lcfs.RoleMaster || s.State != state.ServerAlive || s.ID == r.Self.ID {
 				continue
 			}
-			if answer, err := r.Self.Ask(r.Term.Context(), s.Addr); err == nil { // a dead master keeps its last answer
+			if answer, err := r.Self.Ask(r.Term.Context(), s.ID); err == nil { // a dead master keeps its last answer
 				known[s.ID], latest = answer, max(latest, answer.Now)
 				r.Term.NoteHost(s.ID, answer.Host)
 				r.Capacity.NoteAnswer(s.ID, answer)
@@ -151,7 +151,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term, &s.Coding),
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(), firstRoom: r.addFirstRoom(s),
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower,
-		wasFilling: &r.filling}
+		wasFilling: &r.filling, self: r.Self.ID}
 	stored, _ := r.Term.State.Size()
 	d.firstRoom = append(d.firstRoom, checkCeiling(stored, r.Capacity.Ceiling())...)
 	r.Term.View(func(v *state.View) {

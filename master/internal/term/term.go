@@ -35,7 +35,7 @@ type Config struct {
 	Secrets func() *secrets.Secrets
 	Masters func() []string // the addresses of all masters, this one first
 	// Ask asks another master for the highest cluster version that it supports.
-	Ask     func(ctx context.Context, addr string) (*wire.UnderstandsReply, error)
+	Ask     func(context.Context, lcfs.ServerID) (*wire.UnderstandsReply, error)
 	Streams *sync.WaitGroup // counts the goroutines of streams, which may outlive the term
 }
 

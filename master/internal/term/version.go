@@ -63,7 +63,7 @@ func (t *Term) commonVersion(recorded state.ClusterVersion) state.ClusterVersion
 		if s.Role != lcfs.RoleMaster || s.ID == t.ID || s.State == state.ServerLeft || s.State == state.ServerEnrolled {
 			continue
 		}
-		reply, err := t.Ask(t.ctx, s.Addr)
+		reply, err := t.Ask(t.ctx, s.ID)
 		common = state.ClusterVersion(min(uint32(common), reply.GetNewest()))
 		if err != nil || common <= recorded {
 			t.Log.Debug("a master is older, or does not answer", "addr", s.Addr, "err", err)

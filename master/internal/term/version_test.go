@@ -34,10 +34,10 @@ func TestClusterVersion(t *testing.T) {
 			apply(&state.PutServer{Server: s})
 		}
 	}
-	var supports map[string]state.ClusterVersion // by address; the other masters do not answer
+	var supports map[string]state.ClusterVersion // by name; the other masters do not answer
 	term := New(t.Context(), Config{ID: "self", State: machine, Log: log,
-		Ask: func(_ context.Context, addr string) (*wire.UnderstandsReply, error) {
-			if version, ok := supports[addr]; ok {
+		Ask: func(_ context.Context, id lcfs.ServerID) (*wire.UnderstandsReply, error) {
+			if version, ok := supports[string(id)]; ok {
 				return &wire.UnderstandsReply{Newest: uint32(version)}, nil
 			}
 			return nil, lcfs.Errorf("ask", lcfs.Unavailable, "no answer")

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/lookup"
 	"lcfs/internal/status"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
@@ -20,14 +21,18 @@ import (
 // a closed port, does not use up the patience of a command.
 func ReachableMasters(ctx context.Context, masters []string) []string {
 	if len(masters) < 2 {
+		for _, addr := range masters {
+			lookup.Await(ctx, addr)
+		}
 		return masters
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	results := make(chan string)
 	for _, addr := range masters {
 		go func() {
-			conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+			lookup.Await(ctx, addr)
+			conn, err := lookup.Dial(ctx, &net.Dialer{Timeout: 3 * time.Second}, addr)
 			if err != nil {
 				results <- ""
 				return
@@ -154,9 +159,10 @@ func askClusterID(ctx context.Context, masters []string) (cid string, err error)
 
 func askClusterIDAt(ctx context.Context, addr string) (string, error) {
 	const patience = 5 * time.Second
+	lookup.Await(ctx, addr)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	raw, err := lookup.Dial(ctx, new(net.Dialer), addr)
 	if err != nil {
 		return "", lcfs.E("connect", lcfs.Unavailable, err)
 	}

@@ -288,7 +288,7 @@ func (w *worker) startServer(ctx context.Context) (*daemon.Server, error) {
 		s.Stop()
 		return nil, cli.Fail("mount at "+w.point, err, "mount again")
 	}
-	if _, err := os.Stat(filepath.Join(m.Dir, membership.JoinedFile)); err == nil || cluster != nil {
+	if m.HasJoined() || cluster != nil {
 		// for the next start, when the first master may be away, and for Go programs
 		if err := m.SaveMasters(s.Masters()); err != nil {
 			w.log.Warn("the masters' addresses are not saved", "err", err)
@@ -421,6 +421,9 @@ func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membershi
 		c.Volume.Masters, c.Volume.Network = []string{cluster.Addr()}, cluster.Network()
 	} else if len(w.Masters) == 0 {
 		c.Volume.Masters = m.Masters
+	}
+	if m.HasJoined() && cluster == nil {
+		c.Volume.MastersDir = m.Dir
 	}
 	w.configureOffsite(&c)
 	return c

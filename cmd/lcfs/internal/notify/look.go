@@ -15,6 +15,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/lookup"
 	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -106,7 +107,8 @@ func (o *observer) readLosses(ctx context.Context, c wire.AdminClient, after int
 
 // isMachineUp reports whether the machine of a server answers, even if the server is dead.
 func isMachineUp(ctx context.Context, addr string) bool {
-	conn, err := (&net.Dialer{Timeout: callTimeout}).DialContext(ctx, "tcp", addr)
+	lookup.Await(ctx, addr)
+	conn, err := lookup.Dial(ctx, &net.Dialer{Timeout: callTimeout}, addr)
 	if err == nil {
 		conn.Close()
 	}

@@ -10,6 +10,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/internal/lookup"
 	"lcfs/internal/units"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
@@ -47,7 +48,8 @@ func (p *machinePlan) checkOutgoing(ctx context.Context, r *wire.PrecheckReply) 
 	var probes sync.WaitGroup
 	probe := func(result *string, id, addr string) {
 		probes.Go(func() {
-			conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
+			lookup.Await(ctx, addr)
+			conn, err := lookup.Dial(ctx, &net.Dialer{Timeout: dialTimeout}, addr)
 			if err == nil {
 				conn.Close()
 				return

@@ -88,6 +88,7 @@ func declareMasterFlags(f *pflag.FlagSet, c *master.Config) {
 	f.StringVar(&c.Dir, "data-dir", settings.DefaultDataDir()+"/master", "data directory")
 	f.StringVar(&c.Listen, "listen", c.Listen, "address of control and consensus")
 	f.StringVar(&c.Advertise, "advertise", c.Advertise, "address at which peers reach this server, if it differs from --listen")
+	f.Var(settings.NewAddressList(&c.Masters), "master", "HOST:PORT of the other masters, if all have moved")
 	f.StringVar(&c.Gossip, "gossip", c.Gossip, "address of gossip; empty for none")
 	f.StringVar(&c.HTTP, "http", c.HTTP, "address of /metrics, and of the page for this machine; empty for none")
 	f.StringVar(&c.HTTPS, "https", c.HTTPS, "address of the page for other machines, such as :9403; see 'lcfs dashboard'")
