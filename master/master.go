@@ -58,7 +58,8 @@ type Master struct {
 // Run runs the master whose data is in c.Dir until ctx ends or a fatal error occurs, and returns
 // that error. It calls ready, which may be nil, once the master serves. A master whose state has
 // parted from the others', or whose machine has got a new address, starts again as a new Master,
-// without another call of ready. A master that finds itself to be a duplicate calls c.KeptOut, and waits for the end of ctx.
+// without another call of ready. A master that finds itself to be a duplicate calls c.KeptOut, and
+// waits for the end of ctx.
 //
 // Kinds: NotFound if the directory holds no master; Busy, VersionMismatch, Corrupt; NotPermitted if
 // c.Private is set and the cluster has other servers.

@@ -111,7 +111,8 @@ func testDialFirst(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		began := time.Now()
 		conn, err := dialFirst(ctx, c.ips, dial)
-		if cancel(); err != c.err || (conn == nil) != (err != nil) || time.Since(began) != c.after {
+		cancel()
+		if err != c.err || (conn == nil) != (err != nil) || time.Since(began) != c.after {
 			t.Errorf("%v: got %v, %v after %v", c.ips, conn, err, time.Since(began))
 		}
 	}

@@ -36,8 +36,9 @@ func Default() string {
 }
 
 // Toward returns the address from which this machine talks to the first peer (HOST:PORT) on the
-// network. It returns the loopback address only if all peers are written as this machine's loopback:
-// a name that leads there, as a machine's own name does on Debian, means more to other machines.
+// network. It returns the loopback address only if all peers are written as this machine's
+// loopback: a name that leads there, as a machine's own name does on Debian, means more to other
+// machines.
 func Toward(peers []string) string {
 	isAlone := true
 	for _, peer := range peers {
@@ -77,8 +78,8 @@ func Resolve(host string) string {
 }
 
 // AwaitSuccessor returns the address that this machine gets in place of host, which is a result of
-// Default. It returns "" when ctx ends. An address on the default route stays as long as the machine
-// has it, even if that route changes. Any other address gives way to one on that route.
+// Default. It returns "" when ctx ends. An address on the default route stays as long as the
+// machine has it, even if that route changes. Any other address gives way to one on that route.
 func AwaitSuccessor(ctx context.Context, host string) string {
 	routed, _ := sourceAddressFor(outside)
 	isFallback := routed != host

@@ -2,7 +2,7 @@ package local
 
 import (
 	"maps"
-	"net"
+	"regexp"
 	"slices"
 	"sync"
 
@@ -11,6 +11,9 @@ import (
 )
 
 const maxHints = 32 // addresses that count from one master
+
+// hintForm matches HOST:PORT in printable ASCII.
+var hintForm = regexp.MustCompile(`^[!-~]{1,255}:[0-9]{1,5}$`)
 
 // book holds what this master knows of addresses beyond the state. The zero value is ready.
 type book struct {
@@ -58,7 +61,7 @@ func (b *book) noteAnswers(row state.Server, answers []answer) string {
 func (b *book) noteHints(from lcfs.ServerID, addrs []string) {
 	var hints []string
 	for _, addr := range addrs[:min(len(addrs), maxHints)] {
-		if _, _, err := net.SplitHostPort(addr); err == nil && addr == state.CleanText(addr) {
+		if hintForm.MatchString(addr) {
 			hints = append(hints, addr)
 		}
 	}

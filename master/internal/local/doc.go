@@ -11,8 +11,8 @@
 //
 // A master that misses a peer searches (search.go): it calls all addresses that the state has, that
 // the operator has given, or that other masters have passed on. Each call and each answer passes on
-// the sender's address, those of its peers, and the operator's. The calls also find a leader that cannot connect to this master, and
-// show that leader that this master runs.
+// the sender's address, those of its peers, and the operator's. The calls also find a leader that
+// cannot connect to this master, and show that leader that this master runs.
 //
 // If a master answers elsewhere, but not at its address in the state, the address book (book.go)
 // has the other address until the state changes. The book lives in memory: a master that has moved

@@ -46,11 +46,13 @@ func (m *Master) Search(ctx context.Context) {
 	tick := time.NewTicker(searchEvery)
 	defer tick.Stop()
 	never := func(*wire.UnderstandsReply) bool { return false }
-	for round, alone := 1, 0; ; round++ {
+	alone := 0 // rounds in a row without an answer
+	for round := 1; ; round++ {
 		if id, _, _ := m.Node.Leader(); id == "" {
 			answers := m.callOthers(ctx, never)
 			m.search.noteRound(answers)
-			if alone++; slices.ContainsFunc(answers, func(a answer) bool { return a.reply != nil }) {
+			alone++
+			if slices.ContainsFunc(answers, func(a answer) bool { return a.reply != nil }) {
 				alone = 0
 			}
 			if alone == warnAfter && len(answers) > 0 {
@@ -58,7 +60,8 @@ func (m *Master) Search(ctx context.Context) {
 			}
 		} else {
 			m.search.noteLeader()
-			if alone = 0; round%slowRounds == 0 && m.missesPeer() {
+			alone = 0
+			if round%slowRounds == 0 && m.missesPeer() {
 				m.callOthers(ctx, never)
 			}
 		}
@@ -149,7 +152,8 @@ func (m *Master) AnswerSearch(caller lcfs.ServerID, hints []string) *wire.Unders
 	if caller == m.ID {
 		return r
 	}
-	if m.book.noteHints(caller, hints); len(hints) > 0 {
+	m.book.noteHints(caller, hints)
+	if len(hints) > 0 {
 		addr = hints[0]
 	}
 	s.mu.Lock()
