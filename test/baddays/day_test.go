@@ -48,6 +48,7 @@ func (c cell) run(t *testing.T) {
 		c.mend(r, part)
 	}
 	r.start()
+	r.awaitNewAddrs()
 	r.awaitCalm()
 	note("HEALTHY")
 	r.awaitWork()

@@ -1,5 +1,6 @@
 // Package baddays runs a table of bad days on real clusters (table_test.go). A part of the cluster
-// dies, hangs or fills up; then it comes back, or is replaced.
+// dies, hangs or fills up; then it comes back, or is replaced. A server may come back at another
+// address, which the status must then show.
 //
 // Each cell has a new cluster with three masters, and four chunkservers in two zones. Each disk is
 // an ext4 image (drive_test.go). Programs of an ordinary user work in two mounts, and a watcher of

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,6 +36,7 @@ type rig struct {
 	servers []string          // that have not left
 	zones   map[string]string // of the chunkservers
 	joined  map[string]int    // the number of servers so far, by role
+	moved   map[string]string // the new addresses of servers
 
 	originals string // has a copy of each file that the programs have written
 	programs  *exec.Cmd
@@ -52,7 +54,7 @@ func newRig(t *testing.T, program string, spares ...string) *rig {
 	}
 	own := t.TempDir()
 	r := &rig{data: filepath.Join(own, "data"), drives: map[string]*drive{}, zones: map[string]string{},
-		joined: map[string]int{}}
+		joined: map[string]int{}, moved: map[string]string{}}
 	config := cluster.Config{Masters: 3, Chunkservers: 4, Replicas: replicas, Data: own, Zones: r.zones,
 		Set: []string{"cache-size=0"}, Programs: map[string]string{}}
 	for _, name := range slices.Concat([]string{secondDisk, destination}, spares) {
@@ -103,6 +105,41 @@ func (r *rig) replaceServer(old string) {
 	r.servers = slices.DeleteFunc(r.servers, func(name string) bool { return name == old })
 	role, _, _ := strings.Cut(old, "-")
 	r.Must(r.SetZone(r.nameServer(role, r.zones[old]), r.zones[old]))
+}
+
+// moveServer gives a server another address for its next start. The ports of a cluster's servers
+// span less than 100.
+func (r *rig) moveServer(name string) {
+	r.Helper()
+	s := r.AwaitStatus("the address of "+name, func(s *status.Cluster) bool { return findAddr(s, name) != "" })
+	old := netip.MustParseAddrPort(findAddr(&s, name))
+	next := netip.AddrPortFrom(old.Addr(), old.Port()+100)
+	r.Logf("%s moves from %v to %v", name, old, next)
+	r.moved[name] = next.String()
+	r.Must(r.SetPort(name, int(next.Port())))
+}
+
+// awaitNewAddrs waits until the status shows each server that has moved at its new address.
+func (r *rig) awaitNewAddrs() {
+	r.Helper()
+	for name, addr := range r.moved {
+		r.AwaitStatus(name+" at "+addr, func(s *status.Cluster) bool { return findAddr(s, name) == addr })
+	}
+}
+
+// findAddr returns a server's address in the status, or "".
+func findAddr(s *status.Cluster, name string) string {
+	for _, m := range s.Masters {
+		if string(m.ID) == name {
+			return m.Addr
+		}
+	}
+	for _, c := range s.Chunkservers {
+		if string(c.ID) == name {
+			return c.Addr
+		}
+	}
+	return ""
 }
 
 // start starts the servers that do not run, and lets the new ones join.

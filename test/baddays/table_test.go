@@ -95,6 +95,7 @@ func listMasterCells(part string, choose func(*rig) []string) []cell {
 	const dead, stalled, out = "PART is dead", "PART stores no changes", "take it out for good"
 	return []cell{
 		{part + " dies and comes back", choose, kill, dead, "start it", leaveAlone},
+		{part + " comes back at another address", choose, kill, dead, "start it", (*rig).moveServer},
 		{part + " dies and is replaced", choose, kill, dead, out, takeOut},
 		{part + " hangs", choose, stop, stalled, "restart it", resume},
 		{part + "'s disk dies and comes back", choose, onDrive((*drive).fail), dead, "start it", whileStopped((*drive).repair)},
@@ -109,6 +110,7 @@ func listChunkserverCells(part string, choose func(*rig) []string, full string) 
 	const dead = "PART is dead"
 	return []cell{
 		{part + " dies and comes back", choose, kill, dead, "start it", leaveAlone},
+		{part + " comes back at another address", choose, kill, dead, "start it", (*rig).moveServer},
 		{part + " dies and is replaced", choose, kill, dead, "take it out for good", takeOut},
 		{part + " hangs", choose, stop, dead, "start it", resume},
 		{part + " fills", choose, onAllDrives((*drive).fill), full, "delete files", onAllDrives((*drive).makeRoom)},

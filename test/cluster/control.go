@@ -94,6 +94,11 @@ func (c *Cluster) SetZone(name, zone string) error {
 	return errors.Join(os.MkdirAll(run, 0o755), os.WriteFile(filepath.Join(run, name+".zone"), []byte(zone), 0o644))
 }
 
+// SetPort chooses the first of a server's three ports for its next starts.
+func (c *Cluster) SetPort(name string, port int) error {
+	return os.WriteFile(filepath.Join(c.Dir, "run", name+".port"), []byte(strconv.Itoa(port)), 0o644)
+}
+
 func (c *Cluster) faultPointPath(point string) string { return filepath.Join(c.Dir, "faults", point) }
 
 // Arm makes the next process that passes the fault point die there. The cluster needs

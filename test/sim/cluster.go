@@ -39,6 +39,8 @@ type cluster struct {
 	mounts   []*mount   // all that there ever were
 	// processes that run, and those that have been killed and do not know it yet
 	zombies sync.WaitGroup
+	// masterAddrs never changes, but the masters swap these addresses (addresses.go).
+	masterAddrs []string
 
 	// of a master. Its directory is not looked into later: the kernel would remember that there is
 	// none yet for its next life
@@ -74,6 +76,7 @@ func newClusterWith(t *testing.T, disk *lossfs.Disk, disks []string, seed uint64
 	c.log = slog.New(witness{c.log.Handler(), c})
 	for i := range masters {
 		c.masters = append(c.masters, c.newProcess("master", i, 1, runMaster))
+		c.masterAddrs = append(c.masterAddrs, c.masters[i].addr())
 	}
 	for i := range servers {
 		c.servers = append(c.servers, c.newProcess("chunkserver", i, 2, runServer))
@@ -148,9 +151,7 @@ func (c *cluster) volumeConfig(v *volume, h *memnet.Host) fs.Config {
 	if c.remains != "" {
 		cfg.Remains = filepath.Join(c.remains, h.Name())
 	}
-	for _, m := range c.masters {
-		cfg.Masters = append(cfg.Masters, m.addr())
-	}
+	cfg.Masters = slices.Clone(c.masterAddrs)
 	return cfg
 }
 
@@ -185,8 +186,8 @@ func (c *cluster) killLeftovers() {
 // callAdmin asks the masters, as one of them, until one answers.
 func (c *cluster) callAdmin(ask func(context.Context, wire.AdminClient) error) error {
 	err := errors.New("no master runs")
-	for _, m := range c.masters {
-		conn, dialled := c.net.NewHost("10.0.3.99").Network().DialMaster(m.addr(), c.identity)
+	for _, addr := range c.masterAddrs {
+		conn, dialled := c.net.NewHost("10.0.3.99").Network().DialMaster(addr, c.identity)
 		if dialled != nil {
 			err = dialled
 			continue

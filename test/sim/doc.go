@@ -16,6 +16,10 @@
 // must have the same state. After the rounds, a lone master comes back with old data
 // (oldmaster.go). At the end the simulation removes all files, and no data may be left on any disk.
 //
+// Two or all of three masters also restart at one another's addresses, while late messages and
+// connection attempts are under way (addresses.go). After the round, the status must show each
+// master at its new address.
+//
 // Sometimes a program takes a snapshot and waits for it. For as long as the snapshot exists, it
 // must show exactly the content that the program's directory had (snapshots.go). The simulation
 // deletes some snapshots after each round, and all of them at the end.

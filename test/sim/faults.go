@@ -7,7 +7,8 @@ import (
 )
 
 // injectFaults breaks one thing after another until ctx ends: no more chunkservers in a round than
-// a cluster has to bear, one master at a time, or everything at once.
+// a cluster has to bear, one master at a time, or everything at once. Masters also swap their
+// addresses.
 func (s *simulation) injectFaults(ctx context.Context) {
 	if s.rnd.IntN(2) == 0 {
 		s.rekey(ctx, s.workers[s.rnd.IntN(len(s.workers))])
@@ -15,6 +16,7 @@ func (s *simulation) injectFaults(ctx context.Context) {
 	rollbacks{s}.maybeRollBack(ctx)
 	defer s.endHeldMoves()
 	for s.holdMoves(s.victims); sleepUnlessDone(ctx, s.randomDuration(time.Second)); s.holdMoves(s.victims) {
+		s.maybeSwapAddresses(ctx)
 		master := s.masters[s.rnd.IntN(len(s.masters))]
 		victim := s.victims[s.rnd.IntN(len(s.victims))]
 		i := s.rnd.IntN(len(s.workers))

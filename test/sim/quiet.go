@@ -17,6 +17,7 @@ import (
 type status struct {
 	Health  string
 	Masters []struct {
+		ID, Addr     string
 		Alive, Votes bool
 	}
 	Chunkservers []struct {
@@ -31,8 +32,8 @@ type status struct {
 }
 
 func (s *simulation) status() (r status, err error) {
-	for _, m := range s.masters {
-		conn, err := s.net.NewHost("10.0.3.99").Network().DialMaster(m.addr(), s.first.client)
+	for _, addr := range s.masterAddrs {
+		conn, err := s.net.NewHost("10.0.3.99").Network().DialMaster(addr, s.first.client)
 		if err != nil {
 			return r, err
 		}
@@ -88,6 +89,7 @@ func (s *simulation) awaitVerifiedReplicas() {
 		}
 		return err
 	})
+	s.eventually("known at their addresses", s.checkMasterAddrs)
 	s.eventually("the same in all masters", rollbacks{s}.checkSameState)
 	s.addToTrace("all disks are right")
 }

@@ -73,6 +73,7 @@ func simulateSeed(t *testing.T, seed uint64) {
 		}
 		s.removeAllAndStop()
 		s.reportMoves()
+		s.reportSwaps()
 		t.Logf("%d masters, %d chunkservers, %d replicas: trace %s, %v of virtual time",
 			len(c.masters), len(c.servers), replicas, s.traceDigest(), time.Since(s.began).Round(time.Second))
 	})
@@ -120,6 +121,7 @@ func simulateCoded(t *testing.T, seed uint64) {
 		}
 		s.simulation.removeAllAndStop()
 		s.reportMoves()
+		s.reportSwaps()
 		t.Logf("trace %s, %v of virtual time", s.traceDigest(), time.Since(s.began).Round(time.Second))
 	})
 }

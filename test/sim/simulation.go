@@ -25,6 +25,8 @@ type simulation struct {
 	neighbours *neighbours // nil if only the main volume is used
 	coding     *coding     // nil if all replicas stay whole
 	cutMoves   int         // moves in which their server was killed
+	swapRnd    *rand.Rand  // of addresses.go, so that its draws shift no other fault of a seed
+	swaps      int         // how often masters have swapped their addresses
 
 	compression   harness.Compression // "" is off
 	hasCompressed bool                // a round has left compressed extents
@@ -66,6 +68,7 @@ func (s *simulation) traceDigest() string {
 
 func newSimulation(c *cluster, seed uint64, programs int) *simulation {
 	s := &simulation{cluster: c, rnd: rand.New(rand.NewPCG(seed, 2)), began: time.Now(), shared: map[string]*shared{}}
+	s.swapRnd = rand.New(rand.NewPCG(seed, 50))
 	s.moments = &moments{simulation: s}
 	c.Cleanup(func() {
 		if c.Failed() {

@@ -127,7 +127,7 @@ func (h *Host) dial(ctx context.Context, addr string) (net.Conn, error) {
 				h.refused.Add(1)
 				return fail(syscall.ECONNREFUSED)
 			}
-			return l.connect(h)
+			return l.findSuccessor().connect(h)
 		}
 		select {
 		case <-changed:

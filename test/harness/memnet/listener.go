@@ -1,6 +1,7 @@
 package memnet
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"sync"
@@ -15,6 +16,14 @@ type listener struct {
 	closed  chan struct{}
 	once    sync.Once
 	mute    bool // the machine has no power: nobody answers; guarded by Network.mu
+}
+
+// findSuccessor returns the listener that has taken l's address, or else l. A connection attempt
+// that is under way reaches the process that has the address on its arrival.
+func (l *listener) findSuccessor() *listener {
+	l.host.net.mu.Lock()
+	defer l.host.net.mu.Unlock()
+	return cmp.Or(l.host.net.listeners[l.addr], l)
 }
 
 func (l *listener) connect(from *Host) (net.Conn, error) {
