@@ -2,6 +2,7 @@ package pki
 
 import (
 	"encoding/binary"
+	"errors"
 	"time"
 
 	"lcfs/pkg/fields"
@@ -9,6 +10,9 @@ import (
 )
 
 const ticketVersion = 1
+
+// ErrOtherServer is the cause of OpenTicket's error if the ticket names another server.
+var ErrOtherServer = errors.New("the ticket is for another server")
 
 // Ticket lets its holder open data connections to one chunkserver.
 type Ticket struct {
@@ -91,7 +95,7 @@ func (s *ServerKeys) OpenTicket(wire []byte, now time.Time) (t Ticket, secret [3
 	case !r.Done() || !validRole(role):
 		return t, secret, lcfs.Errorf(op, lcfs.Unauthenticated, "%d bytes that are no ticket", len(wire))
 	case string(server) != string(s.server):
-		return t, secret, lcfs.Errorf(op, lcfs.Unauthenticated, "the ticket is for server %q, this is %s", server, s.server)
+		return t, secret, lcfs.Errorf(op, lcfs.Unauthenticated, "%w: %q, not %s", ErrOtherServer, server, s.server)
 	case now.UnixMilli() >= expiry:
 		return t, secret, lcfs.Errorf(op, lcfs.Unauthenticated, "expired")
 	}

@@ -156,6 +156,31 @@ func newDataConnPair(t *testing.T, tamper func([]byte) []byte) (c, s *DataConn) 
 	return c, s
 }
 
+// TestWrongServerIsUnavailable: after a swap of addresses, a good ticket reaches another server.
+func TestWrongServerIsUnavailable(t *testing.T) { synctest.Test(t, testWrongServerIsUnavailable) }
+
+func testWrongServerIsUnavailable(t *testing.T) {
+	cid, now := lcfs.NewClusterID(), time.Now()
+	key := pki.NewTicketKey().Server("cs-1", pki.Hour(now))
+	ticket, secret := key.Ticket(pki.Ticket{Server: "cs-1", Role: lcfs.RoleClient,
+		Expiry: now.Add(time.Hour).UnixMilli()})
+	for name, c := range map[string]struct {
+		cid    lcfs.ClusterID
+		server lcfs.ServerID
+		want   lcfs.Kind
+	}{
+		"another server":             {cid, "cs-2", lcfs.Unavailable},
+		"another cluster":            {lcfs.NewClusterID(), "cs-1", lcfs.Unavailable},
+		"the server without its key": {cid, "cs-1", lcfs.Unauthenticated},
+	} {
+		near, far := net.Pipe()
+		go func() { _, _ = AcceptData(far, c.cid, pki.NewServerKeys(c.server), now) }()
+		if _, err := ConnectData(near, cid, ticket, secret); lcfs.KindOf(err) != c.want {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
+
 type tampered struct {
 	net.Conn
 	change func([]byte) []byte
