@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
@@ -57,6 +58,9 @@ var patientHandshake = connectBackoffOption(time.Minute, spareEvery, spareEvery)
 func (n Network) DialMaster(addr string, id *pki.Identity) (*grpc.ClientConn, error) {
 	return n.dialMaster(addr, id)
 }
+
+// IsConnected reports whether conn is up, so that its server has shown the right certificate.
+func IsConnected(conn *grpc.ClientConn) bool { return conn.GetState() == connectivity.Ready }
 
 // Master returns the dial function for NewMasters. It differs from DialMaster in two ways. The
 // handshake may take long, as thousands of processes may connect at once. And it retries slowly:
@@ -198,19 +202,31 @@ func (n Network) Precheck(ctx context.Context, t pki.Token, probe []string) (*wi
 // enrolmentCall is a method of wire.EnrolmentClient.
 type enrolmentCall[Q, R any] func(wire.EnrolmentClient, context.Context, Q, ...grpc.CallOption) (*R, error)
 
-// askMasters asks each of the token's masters once, until one accepts or refuses the request.
+// askMasters asks each of the token's masters once, until one accepts or refuses the request. A
+// wrong server at an address decides the error only if no master is reached.
 func askMasters[Q, R any](ctx context.Context, n Network, t pki.Token, call enrolmentCall[Q, R], req Q) (*R, error) {
 	var failures []error
+	var stranger error
+	anyReached := false
 	for _, master := range t.Masters {
-		reply, err := askMaster(ctx, n, master, t.CAFingerprint, call, req)
+		reply, reached, err := askMaster(ctx, n, master, t.CAFingerprint, call, req)
 		if err == nil {
 			return reply, nil
 		}
+		if wire.IsWrongServer(err) {
+			stranger = err
+			continue
+		}
+		anyReached = anyReached || reached
 		failures = append(failures, err)
 		older := status.Code(err) == codes.Unimplemented
-		if lcfs.KindOf(err) != lcfs.Unavailable && !older || ctx.Err() != nil {
+		isFinal := lcfs.KindOf(err) != lcfs.Unavailable && !older
+		if isFinal || ctx.Err() != nil {
 			break
 		}
+	}
+	if stranger != nil && !anyReached {
+		failures = append(failures, stranger)
 	}
 	if len(failures) == 0 {
 		return nil, lcfs.Errorf("join", lcfs.Invalid, "the token names no master")
@@ -219,20 +235,17 @@ func askMasters[Q, R any](ctx context.Context, n Network, t pki.Token, call enro
 }
 
 func askMaster[Q, R any](ctx context.Context, n Network, master string, ca [32]byte, call enrolmentCall[Q, R],
-	req Q) (*R, error) {
+	req Q) (reply *R, reached bool, err error) {
 	opts := masterDialOptions(newTLS(func() *tls.Config { return pki.EnrolTLS(ca) }), n)
 	conn, err := grpc.NewClient("passthrough:///"+master, append(opts, patientHandshake)...)
 	if err != nil {
-		return nil, lcfs.E("connect to master", lcfs.Invalid, err)
+		return nil, false, lcfs.E("connect to master", lcfs.Invalid, err)
 	}
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, enrolTimeout)
 	defer cancel()
-	reply, err := call(wire.NewEnrolmentClient(conn), ctx, req)
-	if err != nil {
-		return nil, wire.FromStatus(err)
-	}
-	return reply, nil
+	reply, err = call(wire.NewEnrolmentClient(conn), ctx, req)
+	return reply, IsConnected(conn), wire.FromStatus(err)
 }
 
 // ControlSocket is the name of a master's control socket in its data directory.

@@ -186,6 +186,9 @@ func (v *Visit) Reached() {
 	v.watch.Reset(answerFor << min(v.m.late, maxDoublings))
 }
 
+// IsReached reports whether a master of this cluster was at the address.
+func (v *Visit) IsReached() bool { return v.at != connecting }
+
 // Refused records that the master has refused the caller. leader is the address of the leader, ""
 // if the master knows none.
 func (v *Visit) Refused(leader string) { v.at, v.leader = refused, leader }

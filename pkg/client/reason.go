@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
 
@@ -74,8 +75,12 @@ func (r explainingCreds) Clone() credentials.TransportCredentials {
 }
 
 func (r explainingCreds) explainUnavailable(err error) error {
-	if why := r.last.Load(); why != nil && status.Code(err) == codes.Unavailable {
-		return wire.ToStatus(why)
+	why := r.last.Load()
+	if why == nil || status.Code(err) != codes.Unavailable {
+		return err
 	}
-	return err
+	if why.Kind == lcfs.Unauthenticated && !errors.Is(why, pki.ErrAuthorityReplaced) {
+		return wire.ToWrongServerStatus(why)
+	}
+	return wire.ToStatus(why)
 }

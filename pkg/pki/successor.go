@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/hex"
+	"errors"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -90,6 +91,10 @@ func (i *Identity) explainOtherAuthority(chain []*x509.Certificate, err error) e
 	case ca.NotBefore.Before(i.CA.NotBefore):
 		return lcfs.Errorf(op, lcfs.Unavailable, "the server has yet to hear of the cluster's new authority")
 	}
-	return lcfs.Errorf(op, lcfs.Unauthenticated,
-		"the cluster's authority was replaced while this machine was away: join again with a new token")
+	return lcfs.E(op, lcfs.Unauthenticated, ErrAuthorityReplaced)
 }
+
+// ErrAuthorityReplaced is the cause of a failed handshake with a server that names this cluster,
+// and has a newer authority.
+var ErrAuthorityReplaced = errors.New(
+	"the cluster's authority was replaced while this machine was away: join again with a new token")

@@ -22,6 +22,30 @@ func ToStatus(err error) error {
 	return status.Error(codes.Code(kindCode+uint32(lcfs.KindOf(err))), err.Error())
 }
 
+// wrongServer marks an error, and keeps its text. The mark never travels to another process.
+type wrongServer struct{ error }
+
+func (w wrongServer) Unwrap() error { return w.error }
+
+// wrongServerStatus is a marked error of a gRPC call.
+type wrongServerStatus struct{ mark wrongServer }
+
+func (w wrongServerStatus) Error() string              { return w.mark.Error() }
+func (w wrongServerStatus) Unwrap() error              { return w.mark }
+func (w wrongServerStatus) GRPCStatus() *status.Status { return status.Convert(w.mark.error) }
+
+// ToWrongServerStatus is ToStatus for a call that was never sent, because this process has refused
+// the server's certificate.
+func ToWrongServerStatus(err error) error { return wrongServerStatus{wrongServer{ToStatus(err)}} }
+
+// IsWrongServer reports whether a call has failed because the server at the address is no master
+// of this cluster. The error has kind Unauthenticated, but no master has refused the caller: treat
+// the wanted master as unavailable, and try the other addresses.
+func IsWrongServer(err error) bool {
+	_, is := errors.AsType[wrongServer](err)
+	return is
+}
+
 const fromMaster = "master" // the Op of the errors from FromStatus
 
 // FromMaster reports whether err came from a call to a master, not from this process.
@@ -44,7 +68,11 @@ func FromStatus(err error) error {
 	switch c := s.Code(); {
 	case c >= kindCode && c < kindCode+1<<16:
 		kind := lcfs.Kind(c - kindCode)
-		return lcfs.E(fromMaster, kind, RemoteError(kind, s.Message()))
+		cause := RemoteError(kind, s.Message())
+		if IsWrongServer(err) {
+			cause = wrongServer{cause}
+		}
+		return lcfs.E(fromMaster, kind, cause)
 	case c == codes.Canceled:
 		return lcfs.E(fromMaster, lcfs.Interrupted, context.Canceled)
 	case c == codes.Unavailable || c == codes.DeadlineExceeded || c == codes.ResourceExhausted:

@@ -2,9 +2,12 @@ package session
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -68,5 +71,42 @@ func TestBarred(t *testing.T) {
 			t.Errorf("when it is taken again: %v", err)
 		}
 		s.abandon()
+	})
+}
+
+// wrongServer is a connection to a master of another cluster.
+type wrongServer struct{ Conn }
+
+func (wrongServer) Close() error { return nil }
+
+func (wrongServer) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, wire.ToWrongServerStatus(lcfs.Unauthenticated)
+}
+
+// TestWrongServerBarsNothing: a mount passes over a wrong server. Only its start fails, and only if
+// it reaches no master.
+func TestWrongServerBarsNothing(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
+		var swapped atomic.Bool
+		dial := cfg.Dial
+		cfg.Masters = []string{"stranger", "a"}
+		cfg.Dial = func(addr string) (Conn, error) {
+			if addr == "stranger" || swapped.Load() {
+				return wrongServer{}, nil
+			}
+			return dial(addr)
+		}
+		s, p := m.openSession(cfg)
+		defer s.abandon()
+		swapped.Store(true)
+		p.hangUp()
+		time.Sleep(3 * barAfter)
+		if err := s.EarlyRefusal(); err != nil {
+			t.Errorf("the running mount: %v", err)
+		}
+		began := time.Now()
+		if _, err := Open(bg, cfg); lcfs.KindOf(err) != lcfs.Unauthenticated || time.Since(began) > 0 {
+			t.Errorf("a start among wrong servers: %v after %v", err, time.Since(began))
+		}
 	})
 }

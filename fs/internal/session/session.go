@@ -184,7 +184,8 @@ type Session struct {
 
 // Open starts a session and waits for the first welcome, or until ctx ends. The error says why no
 // master accepted the session. A permanent error (Unauthenticated, VersionMismatch, Invalid) is
-// returned at once.
+// returned at once. The error of a wrong server (wire.IsWrongServer) is returned after a round of
+// all addresses, if no master was reached.
 func Open(ctx context.Context, cfg Config) (*Session, error) {
 	s := newSession(cfg)
 	s.Start()

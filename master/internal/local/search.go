@@ -188,7 +188,7 @@ func (m *Master) Refusal() string {
 }
 
 func (s *search) noteRefusal(err error) {
-	if lcfs.KindOf(err) != lcfs.Unauthenticated {
+	if lcfs.KindOf(err) != lcfs.Unauthenticated || wire.IsWrongServer(err) {
 		return
 	}
 	why, _ := wire.Explain(err)

@@ -54,22 +54,34 @@ func ReachableMasters(ctx context.Context, masters []string) []string {
 	return slices.DeleteFunc(slices.Clone(masters), func(addr string) bool { return !slices.Contains(open, addr) })
 }
 
-// CallMasters tries the masters in turn until one is available.
+// CallMasters tries the masters in turn until one is available. A wrong server at an address
+// decides the error only if no master is reached.
 func (m *Membership) CallMasters(ctx context.Context, masters []string,
 	call func(context.Context, wire.AdminClient) error) (err error) {
+	var stranger error
+	reached := false
 	for _, addr := range masters {
 		conn, e := client.Network{}.DialMaster(addr, m.Identity)
 		if e != nil {
 			err = e
 			continue
 		}
-		err = wire.FromStatus(call(ctx, wire.NewAdminClient(conn)))
+		e = wire.FromStatus(call(ctx, wire.NewAdminClient(conn)))
+		reached = reached || client.IsConnected(conn)
 		conn.Close()
+		if wire.IsWrongServer(e) {
+			stranger = cmp.Or(stranger, e)
+			continue
+		}
+		err = e
 		if lcfs.KindOf(err) != lcfs.Unavailable { // Unavailable: this master is down or knows no leader
 			return err
 		}
 	}
-	return err
+	if reached {
+		return cmp.Or(err, stranger)
+	}
+	return cmp.Or(stranger, err)
 }
 
 // CallLeader makes a call that only the leader answers, at each of m's masters in turn. The error
@@ -135,15 +147,23 @@ func (m *Membership) FetchCluster(ctx context.Context, masters []string) (s stat
 }
 
 // IsAcceptedBy reports whether no master refuses this machine's identity. It asks them all, because
-// a master that was removed with this machine does not know of the removal.
+// a master that was removed with this machine does not know of the removal. It also reports false
+// if all answers come from wrong servers.
 func (m *Membership) IsAcceptedBy(ctx context.Context, masters []string) bool {
-	return !slices.ContainsFunc(ReachableMasters(ctx, masters), func(addr string) bool {
+	masters = ReachableMasters(ctx, masters)
+	strangers := 0
+	for _, addr := range masters {
 		err := m.CallMasters(ctx, []string{addr}, func(ctx context.Context, c wire.AdminClient) error {
 			_, err := FetchStatus(ctx, c, true)
 			return err
 		})
-		return lcfs.KindOf(err) == lcfs.Unauthenticated
-	})
+		if wire.IsWrongServer(err) {
+			strangers++
+		} else if lcfs.KindOf(err) == lcfs.Unauthenticated {
+			return false
+		}
+	}
+	return strangers == 0 || strangers < len(masters)
 }
 
 // askClusterID asks the masters for the id of their cluster. The answer is not authenticated: it

@@ -1,6 +1,7 @@
 package servercmd
 
 import (
+	"context"
 	"errors"
 	"net"
 	"strings"
@@ -10,6 +11,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"lcfs/cmd/lcfs/internal/host"
+	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
@@ -47,4 +51,58 @@ func TestJoinBesideRemovedServer(t *testing.T) {
 	if err := joinAs(lcfs.RoleClient); err != nil {
 		t.Errorf("as a client: %v", err)
 	}
+}
+
+// startRefusingMaster starts the master of a new cluster, which answers each call with this kind.
+func startRefusingMaster(t *testing.T, kind lcfs.Kind) (ca *pki.CA, addr string) {
+	ca, err := pki.NewCA(lcfs.NewClusterID())
+	if err != nil {
+		t.Fatal(err)
+	}
+	master, err1 := ca.NewIdentity(lcfs.RoleMaster, "master-1", time.Now())
+	l, err2 := net.Listen("tcp", "127.0.0.1:0")
+	if err := errors.Join(err1, err2); err != nil {
+		t.Fatal(err)
+	}
+	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(master.ServerTLSEnrol())),
+		grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return wire.ToStatus(kind) }))
+	go func() { _ = s.Serve(l) }() // until Stop
+	t.Cleanup(s.Stop)
+	return ca, l.Addr().String()
+}
+
+// TestWrongServerRefusesNobody: a master of another cluster has one of the known addresses, and
+// this cluster has no leader.
+func TestWrongServerRefusesNobody(t *testing.T) {
+	ctx := t.Context()
+	_, stranger := startRefusingMaster(t, lcfs.Unavailable)
+	ca, own := startRefusingMaster(t, lcfs.Unavailable)
+	dir := &host.ServerDir{}
+	dir.Path, dir.Cluster, dir.Server = t.TempDir(), ca.CID(), "chunkserver-1"
+	identity, err := ca.NewIdentity(lcfs.RoleChunkserver, dir.Server, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := identity.Save(dir.Path); err != nil {
+		t.Fatal(err)
+	}
+	m := &membership.Membership{Identity: identity}
+	check := func(want lcfs.Kind, masters ...string) {
+		if word := askForStanding(ctx, dir, masters); word != unanswered {
+			t.Errorf("%v: the server's standing is %d", masters, word)
+		}
+		harness.Await(t, "the kind "+want.Error(), func() bool { // a late answer counts as none
+			called := m.CallMasters(ctx, masters, func(ctx context.Context, c wire.AdminClient) error {
+				_, err := membership.FetchStatus(ctx, c, true)
+				return err
+			})
+			token := pki.Token{CAFingerprint: ca.Fingerprint(), Masters: masters}
+			_, checked := client.Network{}.Precheck(ctx, token, nil)
+			kindsFit := lcfs.KindOf(called) == want && lcfs.KindOf(checked) == want
+			return kindsFit && m.IsAcceptedBy(ctx, masters) == (want == lcfs.Unavailable)
+		})
+	}
+	check(lcfs.Unauthenticated, stranger)
+	check(lcfs.Unavailable, stranger, own)
+	check(lcfs.Unavailable, own, stranger)
 }

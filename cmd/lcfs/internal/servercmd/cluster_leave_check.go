@@ -128,14 +128,14 @@ const (
 )
 
 // judgeAnswer reads a master's answer to a server that asks for the status. A failed handshake is
-// no refusal: it has kind Unavailable.
+// no refusal: it has kind Unavailable, or a wrong server has the address.
 func judgeAnswer(s *status.Cluster, err error) standing {
 	switch {
 	case err == nil && s.Leaderless == nil:
 		return needed
 	case err == nil || lcfs.KindOf(err) == lcfs.AccessDenied:
 		return tolerated
-	case lcfs.KindOf(err) == lcfs.Unauthenticated:
+	case lcfs.KindOf(err) == lcfs.Unauthenticated && !wire.IsWrongServer(err):
 		return takenOut
 	}
 	return unanswered
