@@ -1,5 +1,6 @@
 // Package firewall tests a cluster whose machines cannot all reach one another: a port is closed, a
-// machine has lost power, or a server's directory runs on two machines.
+// machine has lost power or has a new address, a name server is silent, or a server's directory
+// runs on two machines.
 //
 //	c := newCluster(t)
 //	c.ClosePort(3, 9410)

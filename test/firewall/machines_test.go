@@ -29,6 +29,8 @@ type machines struct {
 	lcfs      string
 	holders   []int // a process in the namespaces of each machine; that of the switch comes first
 	processes map[string]*process
+	isPrivate bool // see newPrivateCluster
+	hasNames  bool // see newNamedCluster
 }
 
 // process is a running server or mount.
@@ -49,6 +51,30 @@ var build = sync.OnceValues(func() (string, error) {
 // usually leads.
 func newCluster(t *testing.T) *machines {
 	t.Helper()
+	c := newNetwork(t)
+	c.createCluster()
+	return c
+}
+
+// newPrivateCluster is newCluster with a mount namespace for each machine. Only Run sees a
+// machine's mounts. Commands without --master need such a machine, as they would prefer a local
+// volume of the host.
+func newPrivateCluster(t *testing.T) *machines {
+	t.Helper()
+	c := newNetwork(t)
+	c.isPrivate = true
+	c.createCluster()
+	return c
+}
+
+// hideHostScript hides the host's mounts, data and keys of lcfs in a machine's mount namespace.
+const hideHostScript = harness.DropOtherMounts + `for dir in /var/lib /etc/lcfs /run/lcfs; do
+  [ ! -d $dir ] || mount --no-mtab -t tmpfs -o mode=755 private $dir
+done`
+
+// newNetwork returns the switch, still without machines.
+func newNetwork(t *testing.T) *machines {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("waits for real timeouts")
 	}
@@ -65,22 +91,34 @@ func newCluster(t *testing.T) *machines {
 	must(t, os.WriteFile(c.Dir("lcfs.toml"), nil, 0o600))
 	c.hold()
 	c.Run(0, "ip link add name switch up type bridge")
+	return c
+}
+
+func (c *machines) createCluster() {
+	c.t.Helper()
 	for range 3 {
 		c.AddMachine()
 	}
-	c.Start(1, "master-1", "master", "--init", "--id", "master-1", "--data-dir", c.Dir("master-1"))
+	c.startMaster(1, "--init", "--id", "master-1")
 	for n := 1; n <= 3; n++ {
 		id := fmt.Sprint("chunkserver-", n)
 		c.Start(n, id, "chunkserver", "--join", c.token("chunkserver"), "--id", id, "--disk", c.Dir(id))
 	}
 	for n := 2; n <= 3; n++ {
-		id := fmt.Sprint("master-", n)
-		c.Start(n, id, "master", "--join", c.token("master"), "--id", id, "--data-dir", c.Dir(id))
+		c.startMaster(n, "--join", c.token("master"), "--id", fmt.Sprint("master-", n))
 	}
 	c.WaitUntil(1, "three masters that vote", func(s *status.Cluster) bool {
 		return s.Health == status.Healthy && len(s.Masters) == 3 && s.Masters[1].Votes && s.Masters[2].Votes
 	})
-	return c
+}
+
+func (c *machines) startMaster(n int, options ...string) {
+	c.t.Helper()
+	id := fmt.Sprint("master-", n)
+	if c.hasNames {
+		options = append(options, "--advertise", machineName(n)+":9400")
+	}
+	c.Start(n, id, append([]string{"master", "--data-dir", c.Dir(id)}, options...)...)
 }
 
 // guardScript removes the directory $0 with its mounts.
@@ -106,9 +144,15 @@ func (c *machines) hold() {
 	cmd := exec.Command("sleep", "infinity")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL,
 		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS}
+	if c.hasOwnMounts(len(c.holders)) {
+		cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS // Go also makes all mounts private
+	}
 	c.spawn(fmt.Sprint("machine-", len(c.holders)), cmd)
 	c.holders = append(c.holders, cmd.Process.Pid)
 }
+
+// hasOwnMounts reports whether machine n has a mount namespace. The switch has none.
+func (c *machines) hasOwnMounts(n int) bool { return c.isPrivate && n > 0 }
 
 func (c *machines) spawn(name string, cmd *exec.Cmd) *process {
 	c.t.Helper()
@@ -155,6 +199,12 @@ nft 'table inet wall {
   set closed { type ipv4_addr . inet_service; flags interval; }
   chain input { type filter hook input priority 0; iif eth0 ip saddr . th dport @closed drop; }
 }'`, n, machineIP(n)))
+	if c.hasOwnMounts(n) {
+		c.Run(n, hideHostScript)
+	}
+	if c.hasNames {
+		c.configureLookups(n)
+	}
 	return n
 }
 
@@ -165,7 +215,11 @@ func (c *machines) Dir(name string) string { return filepath.Join(c.dir, name) }
 
 // Command prepares a command on machine n. The command is killed with the test's process.
 func (c *machines) Command(n int, args ...string) *exec.Cmd {
-	cmd := exec.Command("nsenter", append([]string{"--target", fmt.Sprint(c.holders[n]), "--net", "--uts"}, args...)...)
+	enter := []string{"--target", fmt.Sprint(c.holders[n]), "--net", "--uts"}
+	if c.hasOwnMounts(n) {
+		enter = append(enter, "--mount")
+	}
+	cmd := exec.Command("nsenter", append(enter, args...)...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin", "HOME=" + c.dir, "LCFS_CONFIG=" + c.Dir("lcfs.toml"),
 		"LCFS_CACHE_SIZE=0"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
