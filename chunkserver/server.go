@@ -48,6 +48,7 @@ type Server struct {
 	listener net.Listener
 	local    net.Listener // for mounts on this machine; if nil, they use listener
 	masters  *client.Masters
+	toward   []string     // the masters that were given or known at the start: see Addr
 	clock    atomic.Int64 // master time minus local time, in nanoseconds
 	running  sync.WaitGroup
 	strange  *pki.Strangers
@@ -157,7 +158,7 @@ func startServer(c Config, identity *pki.Identity, unusable map[string]store.Sic
 		cfg: c, identity: identity, id: id, log: c.Log, store: st, listener: l, keys: pki.NewServerKeys(id),
 		peers: client.NewData(client.Config{CID: identity.CID, Zone: c.Zone, Log: c.Log, Network: c.Network,
 			DialFailed: prober.Doubt}),
-		prober: prober, process: rand.Uint64() | 1,
+		prober: prober, process: rand.Uint64() | 1, toward: slices.Concat(c.Masters, known),
 		buffers: buf.New(c.MemoryLimit), strange: pki.NewStrangers(maxStrangers, wire.HelloTimeout),
 		masters: client.NewMasters(c.Masters, c.Network.Master(identity)), latency: newDiskLatency(),
 		told: &wire.KnownServers{}, slots: newConnSlots(c.Connections), keyed: make(chan struct{}),
@@ -201,7 +202,7 @@ func (s *Server) Addr() string {
 	host, port, _ := net.SplitHostPort(s.listener.Addr().String())
 	if s.cfg.Advertise == "" {
 		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-			host = ownaddr.Toward(s.cfg.Masters)
+			host = ownaddr.Toward(s.toward)
 		}
 		return net.JoinHostPort(host, port)
 	}

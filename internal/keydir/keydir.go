@@ -39,12 +39,16 @@ func KeepMasters(ctx context.Context, dir string, masters func() []string, log *
 	tick := wait.NewTicker(mastersEvery)
 	defer tick.Stop()
 	var kept []string
+	hasWarned := false
 	for isLast := false; ; {
 		if now := masters(); len(now) > 0 && !slices.Equal(now, kept) {
-			if err := SaveMasters(dir, now); err != nil {
+			switch err := SaveMasters(dir, now); {
+			case err == nil:
+				kept, hasWarned = now, false
+			case !hasWarned:
+				hasWarned = true
 				log.Warn("the masters' addresses are not saved", "err", err)
 			}
-			kept = now
 		}
 		if isLast {
 			return

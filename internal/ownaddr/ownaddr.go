@@ -23,14 +23,12 @@ const (
 // Default returns this machine's address on the default route. Without a default route it returns
 // the first global address, and without that the loopback address.
 func Default() string {
-	if host, ok := sourceAddressFor(outside); ok {
-		return host
-	}
-	all, _ := net.InterfaceAddrs()
-	for _, addr := range all {
-		if n, ok := addr.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
-			return n.IP.String()
-		}
+	i, _ := readInterfaces()
+	switch {
+	case i.routed != "":
+		return i.routed
+	case len(i.global) > 0:
+		return i.global[0]
 	}
 	return loopback
 }
@@ -74,35 +72,53 @@ func Resolve(host string) string {
 	if len(ips) == 0 {
 		return Default()
 	}
-	return ips[max(0, slices.IndexFunc(ips, netip.Addr.Is4))].String()
+	return slices.MinFunc(ips, netip.Addr.Compare).String() // IPv4 first; name servers change the order
 }
 
 // AwaitSuccessor returns the address that this machine gets in place of host, which is a result of
-// Default. It returns "" when ctx ends. An address on the default route stays as long as the
-// machine has it, even if that route changes. Any other address gives way to one on that route.
+// Default. It returns "" when ctx ends.
 func AwaitSuccessor(ctx context.Context, host string) string {
-	routed, _ := sourceAddressFor(outside)
-	isFallback := routed != host
-	for wait.Sleep(ctx, watchEvery) == nil {
-		next := Default()
-		if next == host || isLoopback(next) {
-			continue
-		}
-		routed, _ = sourceAddressFor(outside)
-		isBetter := isLoopback(host) || (isFallback && next == routed)
-		if isBetter || hasLost(host) {
+	before, ok := readInterfaces()
+	for ok && wait.Sleep(ctx, watchEvery) == nil {
+		now, isRead := readInterfaces()
+		if next := findSuccessor(host, before, now); isRead && next != "" {
 			return next
 		}
 	}
 	return ""
 }
 
-func hasLost(host string) bool {
+// interfaces describes this machine's addresses.
+type interfaces struct {
+	routed string   // the address on the default route, or ""
+	global []string // all but loopback and link-local ones
+}
+
+func readInterfaces() (i interfaces, ok bool) {
+	i.routed, _ = sourceAddressFor(outside)
 	all, err := net.InterfaceAddrs()
-	return err == nil && !slices.ContainsFunc(all, func(addr net.Addr) bool {
-		n, ok := addr.(*net.IPNet)
-		return ok && n.IP.String() == host
-	})
+	for _, addr := range all {
+		if n, ok := addr.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			i.global = append(i.global, n.IP.String())
+		}
+	}
+	return i, err == nil
+}
+
+// findSuccessor returns what Default would now choose in place of host, or "". An address from the
+// default route stays as long as the machine has it, even if a VPN takes that route. An address
+// that the machine had before, such as that of a bridge for containers, counts only on that route.
+func findSuccessor(host string, before, now interfaces) string {
+	isKept := slices.Contains(now.global, host)
+	switch {
+	case now.routed == host || (isKept && before.routed == host):
+		return ""
+	case now.routed != "":
+		return now.routed
+	case isKept || len(now.global) == 0 || slices.Contains(before.global, now.global[0]):
+		return ""
+	}
+	return now.global[0]
 }
 
 func isLoopback(host string) bool {

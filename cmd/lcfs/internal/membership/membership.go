@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -80,7 +81,7 @@ func Find(ctx context.Context, dir string, masters []string) (*Membership, error
 	}
 	cid, err := askClusterID(ctx, masters)
 	if err != nil {
-		if len(masters) > 1 {
+		if _, isLookup := errors.AsType[*net.DNSError](err); len(masters) > 1 && !isLookup {
 			return nil, cli.Fail("reach a master", lcfs.Errorf("connect", lcfs.KindOf(err), "none answers at %s",
 				strings.Join(masters, ", ")), "start the masters; if they are gone for good, see docs/12-repair.md")
 		}
