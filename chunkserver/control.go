@@ -124,6 +124,19 @@ type controlStream struct {
 	copies   chan *wire.Order
 }
 
+func (c *controlStream) makeHello(gossipAddr string) *wire.Attach {
+	hello := &wire.Attach{Boot: c.s.store.Boot(), Addr: c.s.Addr(), Gossip: gossipAddr, Zone: c.s.cfg.Zone,
+		Version: protocol, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process}
+	newest := c.s.store.NewestLeader()
+	hello.Incarnation, hello.Term, hello.Proof = newest.Incarnation, newest.Term, newest.Proof[:]
+	hello.Shards, hello.Position, hello.Build = true, &wire.LogPosition{}, cmp.Or(c.s.cfg.Version, version.Current())
+	if err := proto.Unmarshal(c.s.store.Position.Get(), hello.Position); err != nil {
+		c.s.log.Warn("the stored position of the masters' log is invalid", "err", err)
+		hello.Position = nil
+	}
+	return hello
+}
+
 // run attaches to a master, and carries out its orders until the stream ends.
 func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAddr string) (err error) {
 	if master.Err != nil {
@@ -135,15 +148,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 		return wire.FromStatus(err)
 	}
 	master.Reached()
-	hello := &wire.Attach{Boot: c.s.store.Boot(), Addr: c.s.Addr(), Gossip: gossipAddr, Zone: c.s.cfg.Zone,
-		Version: protocol, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process}
-	newest := c.s.store.NewestLeader()
-	hello.Incarnation, hello.Term, hello.Proof = newest.Incarnation, newest.Term, newest.Proof[:]
-	hello.Shards, hello.Position, hello.Build = true, &wire.LogPosition{}, cmp.Or(c.s.cfg.Version, version.Current())
-	if err := proto.Unmarshal(c.s.store.Position.Get(), hello.Position); err != nil {
-		c.s.log.Warn("the stored position of the masters' log is invalid", "err", err)
-		hello.Position = nil
-	}
+	hello := c.makeHello(gossipAddr)
 	// if Send fails, Recv returns the reason
 	_ = c.stream.Send(&wire.Report{Body: &wire.Report_Attach{Attach: hello}})
 	first, err := c.stream.Recv()
@@ -173,6 +178,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 		defer cancel() // run may be blocked on a report that will never be sent
 		c.runSender(ctx)
 	})
+	running.Go(func() { c.s.watchOwnAddr(ctx, hello.Addr, cancel) })
 	for range orderWorkers {
 		running.Go(func() { c.runOrderWorker(ctx, c.orders) })
 	}

@@ -212,6 +212,19 @@ func (s *Server) Addr() string {
 	return net.JoinHostPort(s.cfg.Advertise, port)
 }
 
+// watchOwnAddr calls end if the machine gets another address in place of announced, before ctx
+// ends. A stream to a master on this machine would outlast that.
+func (s *Server) watchOwnAddr(ctx context.Context, announced string, end func()) {
+	bound, _, _ := net.SplitHostPort(s.listener.Addr().String())
+	if s.cfg.Advertise != "" || !net.ParseIP(bound).IsUnspecified() {
+		return
+	}
+	host, _, _ := net.SplitHostPort(announced)
+	if ownaddr.AwaitSuccessor(ctx, host, func() bool { return true }) != "" && s.Addr() != announced {
+		end()
+	}
+}
+
 // masterTime returns master time.
 func (s *Server) masterTime() time.Time { return time.Now().Add(time.Duration(s.clock.Load())) }
 

@@ -86,7 +86,7 @@ func (d *duplicateCheck) askAtRecordedAddr(ctx context.Context) bool {
 	if !self.HasMoved() || self.Private {
 		return false
 	}
-	return d.askMasters(ctx, slices.Concat([]string{self.MasterAddr(self.ID)}, self.OtherMasters(), self.Told)...)
+	return d.askMasters(ctx, append([]string{self.MasterAddr(self.ID)}, self.OtherMasters()...)...)
 }
 
 // watch asks for an original until ctx ends. It does not ask at an old address of this master: that

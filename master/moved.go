@@ -14,7 +14,11 @@ func (m *Master) watchOwnAddr(ctx context.Context, end func()) {
 		return
 	}
 	host, _, _ := net.SplitHostPort(m.self.Addr)
-	if next := ownaddr.AwaitSuccessor(ctx, host); next != "" {
+	isCutOff := func() bool {
+		leader, _, _ := m.self.Node.Leader()
+		return leader == ""
+	}
+	if next := ownaddr.AwaitSuccessor(ctx, host, isCutOff); next != "" {
 		m.log.Warn("this machine has a new address: the master starts again", "old", host, "new", next)
 		m.hasMoved.Store(true)
 		end()

@@ -24,13 +24,7 @@ const (
 // the first global address, and without that the loopback address.
 func Default() string {
 	i, _ := readInterfaces()
-	switch {
-	case i.routed != "":
-		return i.routed
-	case len(i.global) > 0:
-		return i.global[0]
-	}
-	return loopback
+	return i.choose()
 }
 
 // Toward returns the address from which this machine talks to the first peer (HOST:PORT) on the
@@ -76,12 +70,14 @@ func Resolve(host string) string {
 }
 
 // AwaitSuccessor returns the address that this machine gets in place of host, which is a result of
-// Default. It returns "" when ctx ends.
-func AwaitSuccessor(ctx context.Context, host string) string {
+// Default. It returns "" when ctx ends. An address that the machine still has gets a successor only
+// while isCutOff says that it is of no use.
+func AwaitSuccessor(ctx context.Context, host string, isCutOff func() bool) string {
 	before, ok := readInterfaces()
 	for ok && wait.Sleep(ctx, watchEvery) == nil {
 		now, isRead := readInterfaces()
-		if next := findSuccessor(host, before, now); isRead && next != "" {
+		mayLeave := !slices.Contains(now.global, host) || isCutOff()
+		if next := findSuccessor(host, before, now); isRead && mayLeave && next != "" {
 			return next
 		}
 	}
@@ -105,20 +101,29 @@ func readInterfaces() (i interfaces, ok bool) {
 	return i, err == nil
 }
 
-// findSuccessor returns what Default would now choose in place of host, or "". An address from the
-// default route stays as long as the machine has it, even if a VPN takes that route. An address
-// that the machine had before, such as that of a bridge for containers, counts only on that route.
-func findSuccessor(host string, before, now interfaces) string {
-	isKept := slices.Contains(now.global, host)
+func (i interfaces) choose() string {
 	switch {
-	case now.routed == host || (isKept && before.routed == host):
-		return ""
-	case now.routed != "":
-		return now.routed
-	case isKept || len(now.global) == 0 || slices.Contains(before.global, now.global[0]):
-		return ""
+	case i.routed != "":
+		return i.routed
+	case len(i.global) > 0:
+		return i.global[0]
 	}
-	return now.global[0]
+	return loopback
+}
+
+// findSuccessor returns what Default would now choose in place of host, or "". An address that the
+// machine had before is no successor: a bridge for containers or a second uplink only outlasts a
+// link that is down. An address from the default route stays as long as the machine has it, even if
+// a VPN takes that route.
+func findSuccessor(host string, before, now interfaces) string {
+	next := now.choose()
+	isNew := next != loopback && !slices.Contains(before.global, next)
+	isBetter := next == now.routed && before.routed != host
+	isLost := !slices.Contains(now.global, host)
+	if isNew && (isBetter || isLost) {
+		return next
+	}
+	return ""
 }
 
 func isLoopback(host string) bool {

@@ -14,6 +14,7 @@ func TestFindSuccessor(t *testing.T) {
 		{"a new lease without a gateway", "a", on("", "a", "bridge"), on("", "b", "bridge"), "b"},
 		{"the link is down", "a", on("a", "a"), on(""), ""},
 		{"only a bridge is left", "a", on("a", "a", "bridge"), on("", "bridge"), ""},
+		{"only a second uplink is left", "a", on("a", "a", "wifi"), on("wifi", "wifi"), ""},
 		{"a VPN takes the route", "a", on("a", "a"), on("vpn", "a", "vpn"), ""},
 		{"the first lease", loopback, on(""), on("a", "a"), "a"},
 		{"the first lease beside a bridge", "bridge", on("", "bridge"), on("a", "a", "bridge"), "a"},

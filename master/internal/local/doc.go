@@ -22,7 +22,8 @@
 //     has only heard, so such hints die out.
 //   - If a copy of a master's directory runs, too, the process at the address in the state goes
 //     first. The book has no master for which two processes answer.
-//   - The search ignores a master of another incarnation, such as one that tries a backup.
+//   - The search ignores a master that has left, and one of another incarnation, which may be the
+//     trial of a backup.
 //   - Masters up to 0.5 pass no hints on, but answer the calls.
 //
 // ProbeMasters, AskVersions, FindLeader and AskForOriginal start a goroutine for each master and

@@ -110,7 +110,7 @@ func (m *Master) callOthers(ctx context.Context, enough func(*wire.UnderstandsRe
 	answers := callAll(m.listHints(), func(addr string) answer {
 		r, from, err := callAdmin(ctx, m, addr, AskTimeout, wire.AdminClient.Understands, q)
 		m.search.noteRefusal(wire.FromStatus(err))
-		if err != nil || from == m.ID || m.isOfOtherIncarnation(r) {
+		if err != nil || !m.isPeer(from) || m.isOfOtherIncarnation(r) {
 			return answer{addr: addr}
 		}
 		m.book.noteHints(from, r.Hints)
@@ -123,6 +123,12 @@ func (m *Master) callOthers(ctx context.Context, enough func(*wire.UnderstandsRe
 		m.updateBook(answers)
 	}
 	return answers
+}
+
+// isPeer reports whether a master is another one that has not left. An old state may not know it.
+func (m *Master) isPeer(id lcfs.ServerID) bool {
+	row, _ := m.Server(id)
+	return id != m.ID && (row.State != state.ServerLeft || m.IsMember(id))
 }
 
 // isOfOtherIncarnation reports whether a restore lies between this master and the one that has
@@ -188,10 +194,14 @@ func (m *Master) Refusal() string {
 }
 
 func (s *search) noteRefusal(err error) {
-	if lcfs.KindOf(err) != lcfs.Unauthenticated || wire.IsWrongServer(err) {
+	if lcfs.KindOf(err) != lcfs.Unauthenticated {
 		return
 	}
 	why, _ := wire.Explain(err)
+	// A wrong clock makes every master look like a stranger. Only the text has passed gRPC.
+	if wire.IsWrongServer(err) && !strings.Contains(why, "has expired or is not yet valid") {
+		return
+	}
 	why = strings.TrimSpace(why[strings.LastIndex(why, ": ")+1:]) // without a prefix such as "x509: "
 	s.mu.Lock()
 	defer s.mu.Unlock()

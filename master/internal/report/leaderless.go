@@ -101,7 +101,7 @@ func whyNoLeader(self *local.Master, all []status.Master) status.Reason {
 	})
 	switch {
 	case lacksAddress >= 0:
-		remedy = adviseIfUnreached(all[lacksAddress].Addr, remedy)
+		remedy = adviseIfUnreached(all[lacksAddress].Addr, remedy) + ", and start the masters that do not run"
 	case self.HasMoved() && slices.ContainsFunc(all, isSilent):
 		remedy = fmt.Sprintf("this master has the new address %s, and more than half of all masters have to run and find "+
 			"each other; %s", self.Addr, local.AdviceIfMoved)

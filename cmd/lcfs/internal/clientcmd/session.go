@@ -125,8 +125,12 @@ func (f *volumeFlags) open(cmd *cobra.Command, m *membership.Membership, writes 
 		ctx, cancel = context.WithTimeout(ctx, max(f.timeout, cli.Patience))
 		defer cancel()
 	}
-	v, err := fs.OpenKeyDir(ctx, m.Dir, fs.Config{Masters: f.masters, Keys: key, Name: "lcfs " + cmd.Name(),
-		ReadOnly: !writes, OwnerOfDir: !platform.Native, NoSalvage: true})
+	cfg := fs.Config{Masters: f.masters, Keys: key, Name: "lcfs " + cmd.Name(),
+		ReadOnly: !writes, OwnerOfDir: !platform.Native, NoSalvage: true}
+	if m.HasJoined() { // also with --master, so that the next command needs none
+		cfg.MastersDir = m.Dir
+	}
+	v, err := fs.OpenKeyDir(ctx, m.Dir, cfg)
 	return v, explainOpen(m, err)
 }
 
