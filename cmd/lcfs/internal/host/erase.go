@@ -28,7 +28,8 @@ var serverFiles = map[lcfs.Role]*regexp.Regexp{
 	lcfs.RoleMaster: matchPaths(`masters\.key|genesis|forget|page\.pem|control\.sock|` +
 		`state\.db(\.new|\.closed|\.damaged)?|parted-[\d-]+\.backup(\.new)?|backups(/\.new|/[\d_.-]+Z\.backup)?|` +
 		`log(/vote(\.new)?|/(log|snapshots|damaged-[\d-]+)(/.+)?)?`),
-	lcfs.RoleChunkserver: matchPaths(`fence|position|mounts|failed|foreign|tmp(/[^/]+)?|index(/[\da-f]{2})?|` +
+	lcfs.RoleChunkserver: matchPaths(`fence|position|mounts|failed|foreign|damage|pulse|` +
+		`tmp(/[^/]+)?|index(/[\da-f]{2})?|` +
 		`(chunks(/[\da-f]{2})?|trash|quarantine)(/[\da-f-]+\.(chunk|leaves|shard|shardleaves))?`),
 }
 
