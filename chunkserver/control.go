@@ -71,7 +71,7 @@ func (s *Server) runControlLoop(ctx context.Context) (err error) {
 		rival.yieldToDuplicate(ctx, c, ended)
 		return true
 	}, func(rounds int) time.Duration {
-		if !hasReached && rounds > 1 {
+		if !hasReached && rounds > 1 && !s.wasTold {
 			s.masters.SetAddrs(addOwnMachine(s.masters.Addrs()))
 		}
 		hasReached = false

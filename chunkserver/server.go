@@ -48,6 +48,7 @@ type Server struct {
 	listener net.Listener
 	local    net.Listener // for mounts on this machine; if nil, they use listener
 	masters  *client.Masters
+	wasTold  bool         // Config.Masters is set, so the server guesses no address
 	toward   []string     // the masters that were given or known at the start: see Addr
 	clock    atomic.Int64 // master time minus local time, in nanoseconds
 	running  sync.WaitGroup
@@ -139,7 +140,8 @@ func startServer(c Config, identity *pki.Identity, unusable map[string]store.Sic
 	}
 	isUnusable := func(dir string) bool { return unusable[dir].Failed }
 	known := gatherMasters(slices.DeleteFunc(slices.Clone(c.Disks), isUnusable))
-	if len(c.Masters) == 0 {
+	wasTold := len(c.Masters) > 0
+	if !wasTold {
 		c.Masters = known
 	}
 	// The identity comes last: a disk with the identity alone could not find the masters.
@@ -158,7 +160,7 @@ func startServer(c Config, identity *pki.Identity, unusable map[string]store.Sic
 		cfg: c, identity: identity, id: id, log: c.Log, store: st, listener: l, keys: pki.NewServerKeys(id),
 		peers: client.NewData(client.Config{CID: identity.CID, Zone: c.Zone, Log: c.Log, Network: c.Network,
 			DialFailed: prober.Doubt}),
-		prober: prober, process: rand.Uint64() | 1, toward: slices.Concat(c.Masters, known),
+		prober: prober, process: rand.Uint64() | 1, wasTold: wasTold, toward: slices.Concat(c.Masters, known),
 		buffers: buf.New(c.MemoryLimit), strange: pki.NewStrangers(maxStrangers, wire.HelloTimeout),
 		masters: client.NewMasters(c.Masters, c.Network.Master(identity)), latency: newDiskLatency(),
 		told: &wire.KnownServers{}, slots: newConnSlots(c.Connections), keyed: make(chan struct{}),
