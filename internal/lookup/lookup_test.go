@@ -26,6 +26,12 @@ func (s *nameServer) set(delay time.Duration, answer string) {
 	s.delay, s.answer, s.questions = delay, answer, 0
 }
 
+func (s *nameServer) countQuestions() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.questions
+}
+
 func (s *nameServer) resolve(context.Context, string, string) ([]netip.Addr, error) {
 	s.mu.Lock()
 	delay, answer := s.delay, s.answer
@@ -71,8 +77,9 @@ func testSlowAndFailingLookups(t *testing.T) {
 	s.set(5*time.Second, "::ffff:10.0.0.2")
 	want("10.0.0.1", grace)
 	want("10.0.0.1", 0)
-	if time.Sleep(longest); s.questions != 1 {
-		t.Errorf("%d lookups at once", s.questions)
+	time.Sleep(longest)
+	if n := s.countQuestions(); n != 1 {
+		t.Errorf("%d lookups at once", n)
 	}
 	s.set(0, "")
 	want("10.0.0.2", 0)
