@@ -134,11 +134,20 @@ func newPlanner(c *state.Chunk, cl *Cluster, f Facts) *planner {
 // full.
 func (p *planner) planRepair() Step {
 	shard := p.nextMissingReplica()
+	isPromising := func(s *Server, r *state.Replica) bool {
+		return p.canTakeNewReplica(s, r) && !slices.Contains(p.Failed, s.ID)
+	}
 	step := p.chooseServer(Mend, shard, func(s *Server, r *state.Replica) bool {
-		return p.canTakeNewReplica(s, r) && r != nil && !slices.Contains(p.Failed, s.ID) &&
-			(r.Shard == shard || r.Shard == erasure.Whole || shard == erasure.Whole)
+		if r == nil {
+			return false
+		}
+		fits := r.Shard == shard || r.Shard == erasure.Whole || shard == erasure.Whole
+		return fits && isPromising(s, r)
 	})
 	if step.Action == None {
+		step = p.chooseServer(Add, shard, isPromising)
+	}
+	if step.Action == None { // only servers that have just failed are left
 		step = p.chooseServer(Add, shard, p.canTakeNewReplica)
 	}
 	// One grown shard may leave the margin as it is, but enough of them reach any margin.

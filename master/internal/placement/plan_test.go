@@ -293,3 +293,15 @@ func (m *model) disturb(rnd *rand.Rand) {
 		m.replicas = 2 + rnd.IntN(2)
 	}
 }
+
+// TestRepairAvoidsFailedServer: a server on which mending has just failed is the last choice.
+func TestRepairAvoidsFailedServer(t *testing.T) {
+	for zones, want := range map[string]lcfs.ServerID{"aaa": "c", "aa": "a"} {
+		m := newModel(zones, 2, erasure.Code{}, "w! w")
+		for seed := range uint64(20) {
+			if s := Plan(&m.c, m.cluster(), Facts{Failed: []lcfs.ServerID{"a"}, Seed: seed}); s.Server != want {
+				t.Fatalf("%d servers, seed %d: got %+v, want a copy to %s", len(zones), seed, s, want)
+			}
+		}
+	}
+}
