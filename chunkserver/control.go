@@ -48,11 +48,15 @@ func (s *Server) runControlLoop(ctx context.Context) (err error) {
 	rival := duplicateGuard{s: s}
 	var leave removalNotices
 	hasReached := false // a master, in this round
+	known := s.masters.Addrs()
 	s.masters.Search(ctx, func(visit context.Context, master *client.Visit) bool {
 		c := &controlStream{s: s, reports: make(chan *wire.Report, 16), orders: make(chan *wire.Order, maxOrders),
 			copies: make(chan *wire.Order, maxOrders)}
+		isGuessing := len(s.masters.Addrs()) > len(known)
+		c.isGuess = isGuessing && !slices.Contains(known, master.Addr)
 		c.attached = func(a *wire.Attached) {
 			s.masters.SetAddrs(a.Masters)
+			known = s.masters.Addrs()
 			master.Leads()
 			rival.noteAccepted()
 			s.noteMasters(a.Masters)
@@ -117,6 +121,7 @@ type controlStream struct {
 	attached func(*wire.Attached) // called from run's goroutine, and again when the masters change
 	term     uint64               // 0 until the leader has accepted this server
 	since    time.Time            // when the leader accepted this server
+	isGuess  bool                 // a guessed address has led to this master
 	refused  bool                 // the leader has another server with this identity
 	left     bool                 // the leader says that this server has left the cluster
 	reports  chan *wire.Report
@@ -163,6 +168,11 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	a := first.GetAttached()
 	if a == nil {
 		return lcfs.Errorf("attach", lcfs.Unavailable, "the master did not answer as one")
+	}
+	// Restored masters on this machine may be a trial. To obey them would shut out the real ones.
+	if c.isGuess && first.Incarnation != hello.Incarnation {
+		return lcfs.Errorf("attach", lcfs.Fenced, "the master is restored from a backup; to follow it, give --master %s",
+			master.Addr)
 	}
 	if err := c.refusePastLeader(first); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -177,6 +178,38 @@ func testControl(t *testing.T) {
 		t.Errorf("got %v, then %v", r, err)
 	}
 	stop()
+}
+
+// A server whose masters are gone tries its own machine, but obeys no restored master there.
+func TestGuessedMaster(t *testing.T) { memnet.Run(t, testGuessedMaster) }
+
+func testGuessedMaster(t *testing.T) {
+	ca, err := pki.NewCA(lcfs.NewClusterID())
+	check(t, err)
+	m, addr := startMaster(t, ca)
+	id, err := ca.NewIdentity(lcfs.RoleChunkserver, "cs-1", time.Now())
+	check(t, err)
+	cfg := newConfig(t)
+	check(t, Setup(cfg, id, []string{addr}))
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- Run(ctx, cfg, nil) }()
+	lead := func(incarnation uint32) (newest uint32) {
+		stream := m.awaitStream(t)
+		defer close(stream.end)
+		newest = stream.nextReport(t).GetAttach().Incarnation
+		moved := []string{strings.Replace(addr, "127.0.0.1", "192.0.2.1", 1)} // nobody is there
+		check(t, stream.Send(&wire.Order{Term: 1, Incarnation: incarnation,
+			Body: &wire.Order_Attached{Attached: &wire.Attached{Masters: moved}}}))
+		return newest
+	}
+	lead(1)
+	lead(2)
+	if newest := lead(1); newest != 1 {
+		t.Errorf("the server has obeyed incarnation %d at a guessed address", newest)
+	}
+	cancel()
+	check(t, <-ended)
 }
 
 // TestLeaderGoes ends a leader while a server sends an inventory that is larger than the stream's
