@@ -44,7 +44,8 @@ func (v *Volume) NameMachine(ctx context.Context) (string, error) {
 // JudgeAside returns one page of verdicts. It serves 'lcfs clean-up', and may change in any
 // release.
 func (v *Volume) JudgeAside(ctx context.Context, q undoplan.AsideRequest) (*undoplan.AsidePage, error) {
-	return readWithSnapshots(ctx, v, func(all []SnapshotInfo) (_ *undoplan.AsidePage, err error) {
+	r := resumption{snapshot: q.Snapshot}
+	return readWithSnapshots(ctx, v, r, func(all []SnapshotInfo) (_ *undoplan.AsidePage, err error) {
 		cfg := v.prepareAside(q, all, v.newEditReader())
 		if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {
 			return nil, err

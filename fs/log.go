@@ -3,6 +3,7 @@ package fs
 import (
 	"context"
 	"slices"
+	"time"
 
 	"lcfs/fs/internal/changelog"
 	"lcfs/fs/internal/diff"
@@ -27,42 +28,46 @@ type (
 //   - Busy: snapshots were deleted during each of several tries.
 func (v *Volume) Log(ctx context.Context, q LogQuery) (Log, error) {
 	ctx = metadata.ForFewInodes(ctx)
-	return readWithSnapshots(ctx, v, func(all []SnapshotInfo) (Log, error) {
+	return readWithSnapshots(ctx, v, resumption{snapshot: q.Since}, func(all []SnapshotInfo) (Log, error) {
 		return changelog.Read(ctx, changelog.Volume{Top: v.top, Snapshots: all, Edits: v.newEditReader(),
 			Open: v.openMoments, PlanSearch: v.planSearch}, q)
 	})
 }
 
-// readWithSnapshots calls read with the list of snapshots, and again if one was deleted meanwhile.
-func readWithSnapshots[T any](ctx context.Context, v *Volume, read func([]SnapshotInfo) (T, error)) (none T, _ error) {
+// resumption says which expired snapshots a command still needs; see snapshotfs.Snapshots.History.
+type resumption struct {
+	began    time.Time
+	snapshot string
+}
+
+// readWithSnapshots calls read with the history, and again if a snapshot was deleted meanwhile.
+func readWithSnapshots[T any](ctx context.Context, v *Volume, r resumption,
+	read func([]SnapshotInfo) (T, error)) (none T, _ error) {
 	if !v.ShowsSnapshots() {
 		return none, ErrNoSnapshots
 	}
 	if err := persistWhatFits(ctx, v.ops); err != nil {
 		return none, err
 	}
-	const tries = 3
-	for range tries {
-		used, err := v.Snapshots(ctx)
+	const mostTries, mostWithRecent = 3, 20 // recent snapshots give way one by one, until none is left
+	for all, tries := 0, 0; tries < mostTries && all < mostWithRecent; all++ {
+		used, err := v.snapshots.History(ctx, r.began, r.snapshot)
 		if err != nil {
 			return none, err
 		}
 		result, failure := read(used)
-		left, err := v.Snapshots(ctx)
+		gone, err := v.snapshots.ListGone(ctx, used)
 		if err != nil {
 			return none, err
 		}
-		if hasAllSnapshots(left, used) { // a deleted snapshot looks like one without files
+		if len(gone) == 0 { // a deleted snapshot looks like one without files
 			return result, failure
+		}
+		if slices.ContainsFunc(gone, func(i SnapshotInfo) bool { return !i.Recent }) {
+			tries++
 		}
 	}
 	return none, lcfs.Errorf("read snapshots", lcfs.Busy, "snapshots were deleted meanwhile").WithRemedy("try again")
-}
-
-// hasAllSnapshots reports whether a later list begins with all snapshots of an earlier one.
-func hasAllSnapshots(later, earlier []SnapshotInfo) bool {
-	return slices.EqualFunc(later[:min(len(later), len(earlier))], earlier,
-		func(a, b SnapshotInfo) bool { return a.Number == b.Number })
 }
 
 // openMoments implements changelog.Volume.Open.

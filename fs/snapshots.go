@@ -3,6 +3,7 @@ package fs
 import (
 	"context"
 	"strings"
+	"time"
 
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
@@ -22,6 +23,10 @@ type (
 // each snapshot's name to the time it was taken.
 const SnapshotTimes = snapshotfs.Times
 
+// BriefSnapshots names a further attribute there, for the snapshots that only History lists. It
+// serves the commands of lcfs, and may change in any release.
+const BriefSnapshots = snapshotfs.Brief
+
 // ErrNoSnapshots is the error of all calls that would open a snapshot of a volume with
 // Config.NoSnapshots. Its Kind is Unsupported.
 var ErrNoSnapshots = snapshotfs.ErrOff
@@ -32,6 +37,11 @@ func (in *inspector) ShowsSnapshots() bool { return !in.snapshots.Off() }
 // Snapshots lists the snapshots, oldest first.
 func (in *inspector) Snapshots(ctx context.Context) ([]SnapshotInfo, error) {
 	return in.snapshots.All(ctx)
+}
+
+// History is Snapshots with the recent snapshots and those of clean-ups, which are never "latest".
+func (in *inspector) History(ctx context.Context) ([]SnapshotInfo, error) {
+	return in.snapshots.History(ctx, time.Time{}, "")
 }
 
 // Snapshot returns the snapshot with this name; "latest" means the newest. Kind NotFound: there is
@@ -91,6 +101,34 @@ func (v *Volume) TakeTemporarySnapshot(ctx context.Context, tag string) (string,
 		return "", lcfs.Errorf(op, lcfs.Corrupt, "the masters answer with the name %q in %q", name, dir)
 	}
 	return dir + "/" + name, nil
+}
+
+// TakeCleanUpSnapshot takes a snapshot that stays for seven days, after all mounts have flushed. It
+// serves 'lcfs clean-up', and may change in any release. Error kinds:
+//   - NotPermitted: this member may not write, or the volume's snapshots are off.
+//   - Limit: the volume has too many such snapshots.
+//   - Unsupported: the mount shows no snapshots, or a master runs an older release.
+func (v *Volume) TakeCleanUpSnapshot(ctx context.Context) (SnapshotInfo, error) {
+	const op = "take the snapshot of a clean-up"
+	if !v.ShowsSnapshots() {
+		return SnapshotInfo{}, ErrNoSnapshots
+	}
+	name, err := v.session.TakeCleanUp(ctx)
+	if lcfs.KindOf(err) == lcfs.Unsupported {
+		err = lcfs.Errorf(op, lcfs.Unsupported, "a master runs lcfs 0.5 or older, or does not answer").
+			WithRemedy("upgrade all masters")
+	}
+	if err != nil {
+		return SnapshotInfo{}, err
+	}
+	s, err := v.snapshots.Find(ctx, name)
+	if err != nil {
+		return SnapshotInfo{}, err
+	}
+	if s.Expires.IsZero() {
+		return SnapshotInfo{}, lcfs.Errorf(op, lcfs.Corrupt, "the masters answer with the snapshot %q", name)
+	}
+	return s.Info, nil
 }
 
 func isValidName(s string) bool { return s != "" && s != "." && s != ".." && !strings.Contains(s, "/") }

@@ -20,7 +20,7 @@ import (
 // kinds are those of Log.
 func (v *Volume) PlanUndo(ctx context.Context, q undoplan.Request) (*undoplan.Plan, error) {
 	ctx = metadata.ForFewInodes(ctx)
-	return readWithSnapshots(ctx, v, func(all []SnapshotInfo) (*undoplan.Plan, error) {
+	return readWithSnapshots(ctx, v, resumption{q.Began, q.Since}, func(all []SnapshotInfo) (*undoplan.Plan, error) {
 		first, err := when.When{Text: q.Since, Time: q.SinceTime}.Choose(snapshotfs.ListDates(all))
 		if err != nil {
 			return nil, err

@@ -3,6 +3,7 @@ package master
 import (
 	"log/slog"
 	"net"
+	"os"
 	"time"
 
 	"lcfs/pkg/client"
@@ -42,6 +43,10 @@ type Config struct {
 	// ShardDelay is how long the leader waits for an absent server before it rebuilds the server's
 	// shards, as long as their chunks survive another loss; 0 = 10 minutes.
 	ShardDelay time.Duration
+
+	// Minute is the time between two recent snapshots of the volumes; 0 = a minute. For tests,
+	// Default takes it from the variable LCFS_TEST_MINUTE.
+	Minute time.Duration
 
 	// SnapshotBytes is the length of the log between two snapshots of the state; 0 = 256 MiB.
 	SnapshotBytes int64
@@ -88,10 +93,11 @@ type Config struct {
 
 // Default returns a master on its usual ports, reachable from everywhere.
 func Default() Config {
+	minute, _ := time.ParseDuration(os.Getenv("LCFS_TEST_MINUTE")) // 0 if it is not set
 	return Config{
 		ID: "master-1", Listen: ":9400", Gossip: ":9401", HTTP: "127.0.0.1:9402",
 		Replicas: lcfs.DefaultReplicas, MinReplicas: lcfs.DefaultMinReplicas,
-		EraseGrace: 20 * time.Second,
+		EraseGrace: 20 * time.Second, Minute: max(0, minute),
 	}
 }
 

@@ -111,7 +111,7 @@ groups:
           description: The data is safe, but new data keeps all its copies. 'lcfs status' has the reason and the remedy.
 
       - alert: LcfsNearlyFull
-        expr: max(sum without (server, zone) (lcfs_cluster_server_used_bytes) / sum without (server, zone) (lcfs_cluster_server_capacity_bytes)) > 0.85
+        expr: max((sum without (server, zone) (lcfs_cluster_server_used_bytes) - lcfs_cluster_recent_snapshot_bytes or sum without (server, zone) (lcfs_cluster_server_used_bytes)) / sum without (server, zone) (lcfs_cluster_server_capacity_bytes)) > 0.85
         for: 1h
         labels: { severity: warning }
         annotations:

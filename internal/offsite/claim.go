@@ -23,8 +23,8 @@ const (
 	opClaim    = "claim destination"
 )
 
-// DefaultKeep is the rule of a new destination.
-var DefaultKeep = retention.Rule{Last: 3, Daily: 7, Weekly: 4}
+// DefaultKeep is the rule of a new destination. It always reaches back 28 days.
+var DefaultKeep = retention.Rule{Last: 3, Daily: 7, Weekly: 6}
 
 // Owner names a cluster, and the volume whose creator can restore that cluster.
 type Owner struct {

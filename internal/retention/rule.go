@@ -18,25 +18,29 @@ type Rule struct{ Last, Hourly, Daily, Weekly, Monthly uint32 }
 // clause is one count of a Rule. start returns the beginning of the period that contains a time;
 // it is nil for Last.
 type clause struct {
-	name  string
-	count *uint32
-	start func(time.Time) time.Time
+	name   string
+	count  *uint32
+	length time.Duration // of the shortest such period
+	start  func(time.Time) time.Time
 }
 
 // clauses lists the shortest period first.
 func (r *Rule) clauses() []clause {
+	const day = 24 * time.Hour
 	midnight := func(t time.Time, day int) time.Time {
 		return time.Date(t.Year(), t.Month(), day, 0, 0, 0, 0, t.Location())
 	}
 	return []clause{
-		{"last", &r.Last, nil},
-		{"hourly", &r.Hourly, func(t time.Time) time.Time {
+		{"last", &r.Last, 0, nil},
+		{"hourly", &r.Hourly, time.Hour, func(t time.Time) time.Time {
 			return t.Add(-time.Duration(t.Minute())*time.Minute - time.Duration(t.Second())*time.Second -
 				time.Duration(t.Nanosecond()))
 		}},
-		{"daily", &r.Daily, func(t time.Time) time.Time { return midnight(t, t.Day()) }},
-		{"weekly", &r.Weekly, func(t time.Time) time.Time { return midnight(t, t.Day()-(int(t.Weekday())+6)%7) }},
-		{"monthly", &r.Monthly, func(t time.Time) time.Time { return midnight(t, 1) }},
+		{"daily", &r.Daily, day, func(t time.Time) time.Time { return midnight(t, t.Day()) }},
+		{"weekly", &r.Weekly, 7 * day, func(t time.Time) time.Time {
+			return midnight(t, t.Day()-(int(t.Weekday())+6)%7)
+		}},
+		{"monthly", &r.Monthly, 28 * day, func(t time.Time) time.Time { return midnight(t, 1) }},
 	}
 }
 
@@ -57,6 +61,19 @@ func (r Rule) PeriodStart(t time.Time) (time.Time, bool) {
 		}
 	}
 	return t, false
+}
+
+// Reach returns the least age of the oldest item that a rule keeps, once it has run for long with an
+// item at the start of each of its shortest periods. A longer period keeps its last item, so its
+// oldest period and its newest one may both add nothing.
+func (r Rule) Reach() (least time.Duration) {
+	lost := 1 // periods
+	for _, c := range r.clauses() {
+		if *c.count > 0 && c.start != nil {
+			least, lost = max(least, time.Duration(int(*c.count)-lost)*c.length), 2
+		}
+	}
+	return least
 }
 
 // ListExpired returns the items that a rule does not keep. items has the oldest first. The zero

@@ -231,6 +231,12 @@ type Snapshots struct {
 	Yielded int `json:"yielded"`
 	// Temporary counts the snapshots that belong to a session. Bytes includes them; Total does not.
 	Temporary int `json:"temporary,omitempty"`
+	// Recent counts the snapshots of the last minutes with changes. Bytes includes RecentBytes;
+	// Total does not include Recent.
+	Recent      int   `json:"recent,omitempty"`
+	RecentBytes int64 `json:"recent_bytes,omitempty"`
+	// RecentYield says that the recent snapshots give way, as room is short.
+	RecentYield bool `json:"recent_yield,omitempty"`
 	// Protected counts the scheduled snapshots that the setting protect covers.
 	Protected int `json:"protected,omitempty"`
 	// ShortOfSpace says that disks are nearly full, and that protected snapshots stay nevertheless.

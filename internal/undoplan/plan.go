@@ -19,6 +19,8 @@ type Request struct {
 	SinceTime time.Time // zero if Since is no time
 	Path      Path
 	Now       time.Time // for the names of the files that are set aside
+	// Began is Now of the first plan, if this one checks the result.
+	Began time.Time `json:",omitzero"`
 }
 
 // Plan says how to undo one machine's changes.

@@ -18,7 +18,13 @@ const ByName = ".snapshots/"
 type Snapshot struct {
 	Name  string
 	Taken time.Time
+
+	Recent  bool      `json:",omitempty"` // it is one of the last minutes with changes
+	Expires time.Time `json:",omitzero"`  // of the snapshot of a clean-up
 }
+
+// isBrief reports whether a snapshot can be chosen by its name or its time, but is never "latest".
+func (s Snapshot) isBrief() bool { return s.Recent || !s.Expires.IsZero() }
 
 // When is a name, a time, or a text that may be both.
 type When struct {
@@ -73,11 +79,8 @@ func (w When) Choose(all []Snapshot) (int, error) {
 	if len(all) == 0 {
 		return -1, lcfs.Errorf(op, lcfs.NotFound, "the volume has no snapshot").WithRemedy("see 'lcfs snapshot schedule'")
 	}
-	const shown = 10
 	if w.Time.IsZero() {
-		return -1, lcfs.Errorf(op, lcfs.NotFound, "no snapshot has the name %q, and that is not a time", w.Text).
-			WithRemedy("choose one by its name: %s; or give latest, yesterday, 14:00, 2026-12-20, or an age such as 2h",
-				spellAll(all[max(0, len(all)-shown):]))
+		return -1, w.explainUnknownName(op, all)
 	}
 	last, next := -1, -1
 	for i, s := range all {
@@ -96,9 +99,25 @@ func (w When) Choose(all []Snapshot) (int, error) {
 	}
 	if last < 0 {
 		return -1, lcfs.Errorf(op, lcfs.NotFound, "no snapshot was taken up to %s", w.Time.Format(layout)).
-			WithRemedy("choose one by its name: %s", spellAll(all[:min(len(all), shown)]))
+			WithRemedy("choose one by its name: %s", spellAll(all[:min(len(all), namesShown)]))
 	}
 	return last, nil
+}
+
+const namesShown = 10 // in an error
+
+func (w When) explainUnknownName(op string, all []Snapshot) error {
+	lasting := slices.DeleteFunc(slices.Clone(all), Snapshot.isBrief)
+	err := lcfs.Errorf(op, lcfs.NotFound, "no snapshot has the name %q, and that is not a time", w.Text)
+	if len(lasting) > 0 {
+		return err.WithRemedy(
+			"choose one by its name: %s; or give latest, yesterday, 14:00, 2026-12-20, or an age such as 2h",
+			spellAll(lasting[max(0, len(lasting)-namesShown):]))
+	}
+	if strings.EqualFold(w.Text, "latest") {
+		err = lcfs.Errorf(op, lcfs.NotFound, "the volume has no snapshot that counts as the latest yet")
+	}
+	return err.WithRemedy("give a time such as 14:07, or an age such as 5m; 0s is the newest recent snapshot")
 }
 
 // RefuseFuture fails if Since or UpTo has read a day after today that names no snapshot.
@@ -131,7 +150,11 @@ func (w When) FindNamed(all []Snapshot) int {
 	case i >= 0 && (w.Time.IsZero() || hasOwnDate(all[i], w.Time.Location())):
 		return i
 	case strings.EqualFold(w.Text, "latest"):
-		return len(all) - 1
+		for i, s := range slices.Backward(all) {
+			if !s.isBrief() {
+				return i
+			}
+		}
 	}
 	return -1
 }

@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92, 0}
 }
 
 type EnrolRequest struct {
@@ -629,6 +629,7 @@ type Up struct {
 	//	*Up_ListMachines
 	//	*Up_FlushMounts
 	//	*Up_FindOpen
+	//	*Up_TakeCleanUp
 	//	*Up_FindNames
 	Body          isUp_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -929,6 +930,15 @@ func (x *Up) GetFindOpen() *FindOpen {
 	return nil
 }
 
+func (x *Up) GetTakeCleanUp() *TakeCleanUp {
+	if x != nil {
+		if x, ok := x.Body.(*Up_TakeCleanUp); ok {
+			return x.TakeCleanUp
+		}
+	}
+	return nil
+}
+
 func (x *Up) GetFindNames() *FindNames {
 	if x != nil {
 		if x, ok := x.Body.(*Up_FindNames); ok {
@@ -1050,6 +1060,10 @@ type Up_FindOpen struct {
 	FindOpen *FindOpen `protobuf:"bytes,41,opt,name=find_open,json=findOpen,proto3,oneof"`
 }
 
+type Up_TakeCleanUp struct {
+	TakeCleanUp *TakeCleanUp `protobuf:"bytes,42,opt,name=take_clean_up,json=takeCleanUp,proto3,oneof"` // Down.temporary has the name; older masters: Unsupported
+}
+
 type Up_FindNames struct {
 	FindNames *FindNames `protobuf:"bytes,39,opt,name=find_names,json=findNames,proto3,oneof"` // Down.kind: Stale; older masters: Unsupported
 }
@@ -1107,6 +1121,8 @@ func (*Up_ListMachines) isUp_Body() {}
 func (*Up_FlushMounts) isUp_Body() {}
 
 func (*Up_FindOpen) isUp_Body() {}
+
+func (*Up_TakeCleanUp) isUp_Body() {}
 
 func (*Up_FindNames) isUp_Body() {}
 
@@ -6631,12 +6647,15 @@ func (x *OpenFiles) GetOwn() uint64 {
 }
 
 type Snapshots struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Snapshots     []*Snapshot            `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // the oldest first
-	Dir           string                 `protobuf:"bytes,2,opt,name=dir,proto3" json:"dir,omitempty"`             // name under which every directory shows the snapshots
-	Temporary     []*Snapshot            `protobuf:"bytes,3,rep,name=temporary,proto3" json:"temporary,omitempty"` // a mount gets only those of its session
-	Further       []*Snapshot            `protobuf:"bytes,5,rep,name=further,proto3" json:"further,omitempty"`     // for the operator: those of further volumes, named VOLUME/NAME
-	Newest        uint64                 `protobuf:"varint,4,opt,name=newest,proto3" json:"newest,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Snapshots []*Snapshot            `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // the oldest first
+	Dir       string                 `protobuf:"bytes,2,opt,name=dir,proto3" json:"dir,omitempty"`             // name under which every directory shows the snapshots
+	Temporary []*Snapshot            `protobuf:"bytes,3,rep,name=temporary,proto3" json:"temporary,omitempty"` // a mount gets only those of its session
+	// These two lists are apart, so that no older mount takes one of their snapshots for the latest.
+	Recent        []*Snapshot `protobuf:"bytes,6,rep,name=recent,proto3" json:"recent,omitempty"`
+	CleanUps      []*Snapshot `protobuf:"bytes,7,rep,name=clean_ups,json=cleanUps,proto3" json:"clean_ups,omitempty"`
+	Further       []*Snapshot `protobuf:"bytes,5,rep,name=further,proto3" json:"further,omitempty"` // for the operator: those of further volumes, named VOLUME/NAME
+	Newest        uint64      `protobuf:"varint,4,opt,name=newest,proto3" json:"newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6688,6 +6707,20 @@ func (x *Snapshots) GetDir() string {
 func (x *Snapshots) GetTemporary() []*Snapshot {
 	if x != nil {
 		return x.Temporary
+	}
+	return nil
+}
+
+func (x *Snapshots) GetRecent() []*Snapshot {
+	if x != nil {
+		return x.Recent
+	}
+	return nil
+}
+
+func (x *Snapshots) GetCleanUps() []*Snapshot {
+	if x != nil {
+		return x.CleanUps
 	}
 	return nil
 }
@@ -6752,6 +6785,43 @@ func (x *Temporary) GetTag() uint64 {
 	return 0
 }
 
+// TakeCleanUp takes the snapshot of a clean-up, after the volume's mounts have flushed.
+type TakeCleanUp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeCleanUp) Reset() {
+	*x = TakeCleanUp{}
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeCleanUp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeCleanUp) ProtoMessage() {}
+
+func (x *TakeCleanUp) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeCleanUp.ProtoReflect.Descriptor instead.
+func (*TakeCleanUp) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+}
+
 type Snapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // rises
@@ -6760,13 +6830,15 @@ type Snapshot struct {
 	Scheduled     bool                   `protobuf:"varint,4,opt,name=scheduled,proto3" json:"scheduled,omitempty"` // the schedule deletes it
 	Bytes         int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`         // bytes that only this snapshot keeps
 	Protected     bool                   `protobuf:"varint,6,opt,name=protected,proto3" json:"protected,omitempty"` // the setting protect covers it
+	Expires       int64                  `protobuf:"varint,7,opt,name=expires,proto3" json:"expires,omitempty"`     // of a clean-up's snapshot
+	Expired       bool                   `protobuf:"varint,8,opt,name=expired,proto3" json:"expired,omitempty"`     // a recent snapshot that stays only for the commands which have chosen it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6778,7 +6850,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6791,7 +6863,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -6836,6 +6908,20 @@ func (x *Snapshot) GetProtected() bool {
 	return false
 }
 
+func (x *Snapshot) GetExpires() int64 {
+	if x != nil {
+		return x.Expires
+	}
+	return 0
+}
+
+func (x *Snapshot) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
+}
+
 type GetRedo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Chunk         uint64                 `protobuf:"varint,1,opt,name=chunk,proto3" json:"chunk,omitempty"`
@@ -6847,7 +6933,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6859,7 +6945,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6872,7 +6958,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -6905,7 +6991,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6917,7 +7003,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6930,7 +7016,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Redo) GetData() []byte {
@@ -6957,7 +7043,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6969,7 +7055,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6982,7 +7068,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -7025,7 +7111,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7037,7 +7123,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7050,7 +7136,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -7079,7 +7165,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7091,7 +7177,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7104,7 +7190,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -7149,7 +7235,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7161,7 +7247,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7174,7 +7260,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Server) GetId() string {
@@ -7232,7 +7318,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7244,7 +7330,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7257,7 +7343,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -7291,7 +7377,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7303,7 +7389,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7316,7 +7402,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -7345,7 +7431,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7357,7 +7443,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7370,7 +7456,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -7411,7 +7497,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7423,7 +7509,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7436,7 +7522,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -7500,7 +7586,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7512,7 +7598,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7525,7 +7611,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -7558,7 +7644,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7570,7 +7656,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7583,7 +7669,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -7606,7 +7692,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7618,7 +7704,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7631,7 +7717,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -7677,7 +7763,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7689,7 +7775,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7702,7 +7788,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Report) GetId() uint64 {
@@ -7883,7 +7969,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7895,7 +7981,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7908,7 +7994,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -8033,7 +8119,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8045,7 +8131,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8058,7 +8144,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -8089,7 +8175,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8101,7 +8187,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8114,7 +8200,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -8161,7 +8247,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8173,7 +8259,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8186,7 +8272,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -8269,7 +8355,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8281,7 +8367,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8294,7 +8380,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -8421,7 +8507,7 @@ type DiskWarning struct {
 
 func (x *DiskWarning) Reset() {
 	*x = DiskWarning{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8433,7 +8519,7 @@ func (x *DiskWarning) String() string {
 func (*DiskWarning) ProtoMessage() {}
 
 func (x *DiskWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8446,7 +8532,7 @@ func (x *DiskWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskWarning.ProtoReflect.Descriptor instead.
 func (*DiskWarning) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *DiskWarning) GetDir() string {
@@ -8482,7 +8568,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8494,7 +8580,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8507,7 +8593,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -8551,7 +8637,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8563,7 +8649,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8576,7 +8662,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -8624,7 +8710,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8636,7 +8722,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8649,7 +8735,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -8678,7 +8764,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8690,7 +8776,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8703,7 +8789,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -8753,7 +8839,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8765,7 +8851,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8778,7 +8864,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Order) GetId() uint64 {
@@ -8982,7 +9068,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8994,7 +9080,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9007,7 +9093,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -9055,7 +9141,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9067,7 +9153,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9080,7 +9166,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -9103,7 +9189,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9115,7 +9201,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9128,7 +9214,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -9162,7 +9248,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9174,7 +9260,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9187,7 +9273,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -9219,7 +9305,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9231,7 +9317,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9244,7 +9330,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -9307,7 +9393,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9319,7 +9405,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9332,7 +9418,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -9368,7 +9454,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9380,7 +9466,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9393,7 +9479,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -9420,7 +9506,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9432,7 +9518,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9445,7 +9531,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -9468,7 +9554,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9480,7 +9566,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9493,7 +9579,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -9581,7 +9667,7 @@ type ShareNoteRequest struct {
 
 func (x *ShareNoteRequest) Reset() {
 	*x = ShareNoteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9593,7 +9679,7 @@ func (x *ShareNoteRequest) String() string {
 func (*ShareNoteRequest) ProtoMessage() {}
 
 func (x *ShareNoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9606,7 +9692,7 @@ func (x *ShareNoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareNoteRequest.ProtoReflect.Descriptor instead.
 func (*ShareNoteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ShareNoteRequest) GetNote() *Note {
@@ -9655,7 +9741,7 @@ type ShareNoteReply struct {
 
 func (x *ShareNoteReply) Reset() {
 	*x = ShareNoteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9667,7 +9753,7 @@ func (x *ShareNoteReply) String() string {
 func (*ShareNoteReply) ProtoMessage() {}
 
 func (x *ShareNoteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9680,7 +9766,7 @@ func (x *ShareNoteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareNoteReply.ProtoReflect.Descriptor instead.
 func (*ShareNoteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ShareNoteReply) GetNotes() []*Note {
@@ -9712,7 +9798,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9724,7 +9810,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9737,7 +9823,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Note) GetTold() []byte {
@@ -9793,7 +9879,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9805,7 +9891,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9818,7 +9904,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ListSnapshotsRequest) GetVolume() uint32 {
@@ -9846,7 +9932,7 @@ type RetentionChange struct {
 
 func (x *RetentionChange) Reset() {
 	*x = RetentionChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9858,7 +9944,7 @@ func (x *RetentionChange) String() string {
 func (*RetentionChange) ProtoMessage() {}
 
 func (x *RetentionChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9871,7 +9957,7 @@ func (x *RetentionChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionChange.ProtoReflect.Descriptor instead.
 func (*RetentionChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *RetentionChange) GetSchedule() map[string]string {
@@ -9901,7 +9987,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9913,7 +9999,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9926,7 +10012,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -9975,7 +10061,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9987,7 +10073,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10000,7 +10086,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -10035,7 +10121,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10047,7 +10133,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10060,7 +10146,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -10086,7 +10172,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10098,7 +10184,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10111,7 +10197,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -10129,7 +10215,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10141,7 +10227,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10154,7 +10240,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -10166,7 +10252,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10178,7 +10264,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10191,7 +10277,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -10209,7 +10295,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10221,7 +10307,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10234,7 +10320,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 type RecordOffsiteRequest struct {
@@ -10253,7 +10339,7 @@ type RecordOffsiteRequest struct {
 
 func (x *RecordOffsiteRequest) Reset() {
 	*x = RecordOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10265,7 +10351,7 @@ func (x *RecordOffsiteRequest) String() string {
 func (*RecordOffsiteRequest) ProtoMessage() {}
 
 func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10278,7 +10364,7 @@ func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RecordOffsiteRequest) GetAddress() string {
@@ -10357,7 +10443,7 @@ type OffsiteOutcome struct {
 
 func (x *OffsiteOutcome) Reset() {
 	*x = OffsiteOutcome{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10369,7 +10455,7 @@ func (x *OffsiteOutcome) String() string {
 func (*OffsiteOutcome) ProtoMessage() {}
 
 func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10382,7 +10468,7 @@ func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteOutcome.ProtoReflect.Descriptor instead.
 func (*OffsiteOutcome) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *OffsiteOutcome) GetCopyTime() int64 {
@@ -10481,7 +10567,7 @@ type OffsiteLosses struct {
 
 func (x *OffsiteLosses) Reset() {
 	*x = OffsiteLosses{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10493,7 +10579,7 @@ func (x *OffsiteLosses) String() string {
 func (*OffsiteLosses) ProtoMessage() {}
 
 func (x *OffsiteLosses) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10506,7 +10592,7 @@ func (x *OffsiteLosses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLosses.ProtoReflect.Descriptor instead.
 func (*OffsiteLosses) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *OffsiteLosses) GetFiles() uint64 {
@@ -10590,7 +10676,7 @@ type OffsiteDisk struct {
 
 func (x *OffsiteDisk) Reset() {
 	*x = OffsiteDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10602,7 +10688,7 @@ func (x *OffsiteDisk) String() string {
 func (*OffsiteDisk) ProtoMessage() {}
 
 func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10615,7 +10701,7 @@ func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteDisk.ProtoReflect.Descriptor instead.
 func (*OffsiteDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *OffsiteDisk) GetLedger() uint32 {
@@ -10654,7 +10740,7 @@ type RecordOffsiteReply struct {
 
 func (x *RecordOffsiteReply) Reset() {
 	*x = RecordOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10666,7 +10752,7 @@ func (x *RecordOffsiteReply) String() string {
 func (*RecordOffsiteReply) ProtoMessage() {}
 
 func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10679,7 +10765,7 @@ func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteReply.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *RecordOffsiteReply) GetKnown() bool {
@@ -10734,7 +10820,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10746,7 +10832,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10759,7 +10845,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -10803,7 +10889,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10815,7 +10901,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10828,7 +10914,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -10973,7 +11059,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10985,7 +11071,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10998,7 +11084,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -11055,7 +11141,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11067,7 +11153,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11080,7 +11166,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -11112,7 +11198,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11124,7 +11210,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11137,7 +11223,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 type IdentifyClusterReply struct {
@@ -11150,7 +11236,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11162,7 +11248,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11175,7 +11261,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -11200,7 +11286,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11212,7 +11298,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11225,7 +11311,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 // OffsiteLock has an offsite.Memory; masters of 0.4 send only its incarnation. A new incarnation ends the lock.
@@ -11242,7 +11328,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11254,7 +11340,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11267,7 +11353,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -11314,7 +11400,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11326,7 +11412,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11339,7 +11425,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -11362,7 +11448,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11374,7 +11460,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11387,7 +11473,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -11433,7 +11519,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11445,7 +11531,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11458,7 +11544,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -11513,7 +11599,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11525,7 +11611,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11538,7 +11624,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -11564,7 +11650,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11576,7 +11662,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11589,7 +11675,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -11609,7 +11695,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11621,7 +11707,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11634,7 +11720,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -11660,7 +11746,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11672,7 +11758,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11685,7 +11771,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -11708,7 +11794,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11720,7 +11806,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11733,7 +11819,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -11782,7 +11868,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11794,7 +11880,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11807,7 +11893,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -11833,7 +11919,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11845,7 +11931,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11858,7 +11944,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -11882,7 +11968,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11894,7 +11980,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11907,7 +11993,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -11949,7 +12035,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11961,7 +12047,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11974,7 +12060,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -12010,7 +12096,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12022,7 +12108,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12035,7 +12121,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -12072,7 +12158,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12084,7 +12170,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12097,7 +12183,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -12139,7 +12225,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12151,7 +12237,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12164,7 +12250,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -12197,7 +12283,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12209,7 +12295,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12222,7 +12308,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *SetVolumeReply) GetWarning() string {
@@ -12242,7 +12328,7 @@ type SuspendVolumeRequest struct {
 
 func (x *SuspendVolumeRequest) Reset() {
 	*x = SuspendVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12254,7 +12340,7 @@ func (x *SuspendVolumeRequest) String() string {
 func (*SuspendVolumeRequest) ProtoMessage() {}
 
 func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12267,7 +12353,7 @@ func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SuspendVolumeRequest) GetNumber() uint32 {
@@ -12293,7 +12379,7 @@ type SuspendVolumeReply struct {
 
 func (x *SuspendVolumeReply) Reset() {
 	*x = SuspendVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12305,7 +12391,7 @@ func (x *SuspendVolumeReply) String() string {
 func (*SuspendVolumeReply) ProtoMessage() {}
 
 func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12318,7 +12404,7 @@ func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeReply.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *SuspendVolumeReply) GetUnflushed() []string {
@@ -12338,7 +12424,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12350,7 +12436,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12363,7 +12449,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -12386,7 +12472,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12398,7 +12484,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12411,7 +12497,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -12452,7 +12538,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12464,7 +12550,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12477,7 +12563,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -12503,7 +12589,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12515,7 +12601,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12528,7 +12614,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -12547,7 +12633,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12559,7 +12645,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12572,7 +12658,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -12590,7 +12676,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12602,7 +12688,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12615,7 +12701,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 type ListTokensReply struct {
@@ -12627,7 +12713,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12639,7 +12725,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12652,7 +12738,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -12677,7 +12763,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12689,7 +12775,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12702,7 +12788,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ListedToken) GetId() string {
@@ -12759,7 +12845,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12771,7 +12857,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12784,7 +12870,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -12827,7 +12913,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12839,7 +12925,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12852,7 +12938,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -12889,7 +12975,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12901,7 +12987,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12914,7 +13000,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -12955,7 +13041,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12967,7 +13053,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12980,7 +13066,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -13008,7 +13094,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13020,7 +13106,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13033,7 +13119,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -13059,7 +13145,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13071,7 +13157,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13084,7 +13170,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -13103,7 +13189,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13115,7 +13201,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13128,7 +13214,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -13148,7 +13234,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13160,7 +13246,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13173,7 +13259,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -13196,7 +13282,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13208,7 +13294,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13221,7 +13307,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -13255,7 +13341,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13267,7 +13353,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13280,7 +13366,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -13306,7 +13392,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13318,7 +13404,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13331,7 +13417,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -13351,7 +13437,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13363,7 +13449,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13376,7 +13462,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -13401,7 +13487,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13413,7 +13499,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13426,7 +13512,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -13440,7 +13526,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13452,7 +13538,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13465,7 +13551,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -13492,7 +13578,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13504,7 +13590,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13517,7 +13603,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -13544,7 +13630,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13556,7 +13642,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13569,7 +13655,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -13599,7 +13685,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13611,7 +13697,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13624,7 +13710,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -13667,7 +13753,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13679,7 +13765,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13692,7 +13778,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -13720,7 +13806,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13732,7 +13818,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13745,7 +13831,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -13771,7 +13857,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13783,7 +13869,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13796,7 +13882,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -13818,7 +13904,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13830,7 +13916,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13843,7 +13929,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -13887,7 +13973,7 @@ type RefillRoom struct {
 
 func (x *RefillRoom) Reset() {
 	*x = RefillRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13899,7 +13985,7 @@ func (x *RefillRoom) String() string {
 func (*RefillRoom) ProtoMessage() {}
 
 func (x *RefillRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13912,7 +13998,7 @@ func (x *RefillRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRoom.ProtoReflect.Descriptor instead.
 func (*RefillRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RefillRoom) GetNeeded() uint64 {
@@ -13957,7 +14043,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13969,7 +14055,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13982,7 +14068,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -14030,7 +14116,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14042,7 +14128,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14055,7 +14141,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -14085,7 +14171,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14097,7 +14183,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14110,7 +14196,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -14142,7 +14228,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14154,7 +14240,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14167,7 +14253,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
 }
 
 type ScrubRequest struct {
@@ -14178,7 +14264,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14190,7 +14276,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14203,7 +14289,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -14222,7 +14308,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14234,7 +14320,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14247,7 +14333,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -14313,7 +14399,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14325,7 +14411,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14338,7 +14424,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -14380,7 +14466,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14392,7 +14478,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14405,7 +14491,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -14442,7 +14528,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14454,7 +14540,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14467,7 +14553,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -14502,7 +14588,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14514,7 +14600,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14527,7 +14613,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -14565,7 +14651,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14577,7 +14663,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14590,7 +14676,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -14643,7 +14729,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14655,7 +14741,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14668,7 +14754,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -14686,7 +14772,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[200]
+	mi := &file_pkg_wire_control_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14698,7 +14784,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[200]
+	mi := &file_pkg_wire_control_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14711,7 +14797,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -14791,7 +14877,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"RenewReply\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12\x0e\n" +
-	"\x02ca\x18\x02 \x01(\fR\x02ca\"\xd8\v\n" +
+	"\x02ca\x18\x02 \x01(\fR\x02ca\"\x94\f\n" +
 	"\x02Up\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05after\x18\x1d \x01(\x04R\x05after\x12&\n" +
@@ -14827,7 +14913,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\rfind_creators\x18$ \x01(\v2\x15.lcfs.v1.FindCreatorsH\x00R\ffindCreators\x12<\n" +
 	"\rlist_machines\x18% \x01(\v2\x15.lcfs.v1.ListMachinesH\x00R\flistMachines\x129\n" +
 	"\fflush_mounts\x18& \x01(\v2\x14.lcfs.v1.FlushMountsH\x00R\vflushMounts\x120\n" +
-	"\tfind_open\x18) \x01(\v2\x11.lcfs.v1.FindOpenH\x00R\bfindOpen\x123\n" +
+	"\tfind_open\x18) \x01(\v2\x11.lcfs.v1.FindOpenH\x00R\bfindOpen\x12:\n" +
+	"\rtake_clean_up\x18* \x01(\v2\x14.lcfs.v1.TakeCleanUpH\x00R\vtakeCleanUp\x123\n" +
 	"\n" +
 	"find_names\x18' \x01(\v2\x12.lcfs.v1.FindNamesH\x00R\tfindNamesB\x06\n" +
 	"\x04body\"\xa6\v\n" +
@@ -15273,22 +15360,27 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tOpenFiles\x12\x1a\n" +
 	"\bmachines\x18\x01 \x03(\x06R\bmachines\x12\x16\n" +
 	"\x06silent\x18\x02 \x01(\x06R\x06silent\x12\x10\n" +
-	"\x03own\x18\x03 \x01(\x06R\x03own\"\xc4\x01\n" +
+	"\x03own\x18\x03 \x01(\x06R\x03own\"\x9f\x02\n" +
 	"\tSnapshots\x12/\n" +
 	"\tsnapshots\x18\x01 \x03(\v2\x11.lcfs.v1.SnapshotR\tsnapshots\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\tR\x03dir\x12/\n" +
-	"\ttemporary\x18\x03 \x03(\v2\x11.lcfs.v1.SnapshotR\ttemporary\x12+\n" +
+	"\ttemporary\x18\x03 \x03(\v2\x11.lcfs.v1.SnapshotR\ttemporary\x12)\n" +
+	"\x06recent\x18\x06 \x03(\v2\x11.lcfs.v1.SnapshotR\x06recent\x12.\n" +
+	"\tclean_ups\x18\a \x03(\v2\x11.lcfs.v1.SnapshotR\bcleanUps\x12+\n" +
 	"\afurther\x18\x05 \x03(\v2\x11.lcfs.v1.SnapshotR\afurther\x12\x16\n" +
 	"\x06newest\x18\x04 \x01(\x04R\x06newest\"\x1d\n" +
 	"\tTemporary\x12\x10\n" +
-	"\x03tag\x18\x01 \x01(\x06R\x03tag\"\x9e\x01\n" +
+	"\x03tag\x18\x01 \x01(\x06R\x03tag\"\r\n" +
+	"\vTakeCleanUp\"\xd2\x01\n" +
 	"\bSnapshot\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05taken\x18\x03 \x01(\x03R\x05taken\x12\x1c\n" +
 	"\tscheduled\x18\x04 \x01(\bR\tscheduled\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x1c\n" +
-	"\tprotected\x18\x06 \x01(\bR\tprotected\"O\n" +
+	"\tprotected\x18\x06 \x01(\bR\tprotected\x12\x18\n" +
+	"\aexpires\x18\a \x01(\x03R\aexpires\x12\x18\n" +
+	"\aexpired\x18\b \x01(\bR\aexpired\"O\n" +
 	"\aGetRedo\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\rR\x06offset\x12\x16\n" +
@@ -15964,7 +16056,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 208)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 209)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -16047,134 +16139,135 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*OpenFiles)(nil),                // 78: lcfs.v1.OpenFiles
 	(*Snapshots)(nil),                // 79: lcfs.v1.Snapshots
 	(*Temporary)(nil),                // 80: lcfs.v1.Temporary
-	(*Snapshot)(nil),                 // 81: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 82: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 83: lcfs.v1.Redo
-	(*Servers)(nil),                  // 84: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 85: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 86: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 87: lcfs.v1.Server
-	(*Grant)(nil),                    // 88: lcfs.v1.Grant
-	(*Recall)(nil),                   // 89: lcfs.v1.Recall
-	(*Returned)(nil),                 // 90: lcfs.v1.Returned
-	(*Lock)(nil),                     // 91: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 92: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 93: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 94: lcfs.v1.LockLease
-	(*Report)(nil),                   // 95: lcfs.v1.Report
-	(*Attach)(nil),                   // 96: lcfs.v1.Attach
-	(*Inventory)(nil),                // 97: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 98: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 99: lcfs.v1.Held
-	(*Usage)(nil),                    // 100: lcfs.v1.Usage
-	(*DiskWarning)(nil),              // 101: lcfs.v1.DiskWarning
-	(*SickDisk)(nil),                 // 102: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 103: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 104: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 105: lcfs.v1.Damaged
-	(*Order)(nil),                    // 106: lcfs.v1.Order
-	(*Attached)(nil),                 // 107: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 108: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 109: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 110: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 111: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 112: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 113: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 114: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 115: lcfs.v1.Copy
-	(*ShareNoteRequest)(nil),         // 116: lcfs.v1.ShareNoteRequest
-	(*ShareNoteReply)(nil),           // 117: lcfs.v1.ShareNoteReply
-	(*Note)(nil),                     // 118: lcfs.v1.Note
-	(*ListSnapshotsRequest)(nil),     // 119: lcfs.v1.ListSnapshotsRequest
-	(*RetentionChange)(nil),          // 120: lcfs.v1.RetentionChange
-	(*ListSnapshotsReply)(nil),       // 121: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 122: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 123: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 124: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 125: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 126: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 127: lcfs.v1.ScheduleSnapshotsReply
-	(*RecordOffsiteRequest)(nil),     // 128: lcfs.v1.RecordOffsiteRequest
-	(*OffsiteOutcome)(nil),           // 129: lcfs.v1.OffsiteOutcome
-	(*OffsiteLosses)(nil),            // 130: lcfs.v1.OffsiteLosses
-	(*OffsiteDisk)(nil),              // 131: lcfs.v1.OffsiteDisk
-	(*RecordOffsiteReply)(nil),       // 132: lcfs.v1.RecordOffsiteReply
-	(*UnderstandsRequest)(nil),       // 133: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 134: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 135: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 136: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 137: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 138: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 139: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 140: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 141: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 142: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 143: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 144: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 145: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 146: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 147: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 148: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 149: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 150: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 151: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 152: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 153: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 154: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 155: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 156: lcfs.v1.SetVolumeReply
-	(*SuspendVolumeRequest)(nil),     // 157: lcfs.v1.SuspendVolumeRequest
-	(*SuspendVolumeReply)(nil),       // 158: lcfs.v1.SuspendVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 159: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 160: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 161: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 162: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 163: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 164: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 165: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 166: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 167: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 168: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 169: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 170: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 171: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 172: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 173: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 174: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 175: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 176: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 177: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 178: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 179: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 180: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 181: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 182: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 183: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 184: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 185: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 186: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 187: lcfs.v1.LostChunksReply
-	(*RefillRoom)(nil),               // 188: lcfs.v1.RefillRoom
-	(*LostChunk)(nil),                // 189: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 190: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 191: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 192: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 193: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 194: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 195: lcfs.v1.Tally
-	(*Operations)(nil),               // 196: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 197: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 198: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 199: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 200: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 201: lcfs.v1.DashboardReply
-	nil,                              // 202: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 203: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 204: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 205: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 206: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 207: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 208: lcfs.v1.SetReply.ValuesEntry
+	(*TakeCleanUp)(nil),              // 81: lcfs.v1.TakeCleanUp
+	(*Snapshot)(nil),                 // 82: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 83: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 84: lcfs.v1.Redo
+	(*Servers)(nil),                  // 85: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 86: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 87: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 88: lcfs.v1.Server
+	(*Grant)(nil),                    // 89: lcfs.v1.Grant
+	(*Recall)(nil),                   // 90: lcfs.v1.Recall
+	(*Returned)(nil),                 // 91: lcfs.v1.Returned
+	(*Lock)(nil),                     // 92: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 93: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 94: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 95: lcfs.v1.LockLease
+	(*Report)(nil),                   // 96: lcfs.v1.Report
+	(*Attach)(nil),                   // 97: lcfs.v1.Attach
+	(*Inventory)(nil),                // 98: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 99: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 100: lcfs.v1.Held
+	(*Usage)(nil),                    // 101: lcfs.v1.Usage
+	(*DiskWarning)(nil),              // 102: lcfs.v1.DiskWarning
+	(*SickDisk)(nil),                 // 103: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 104: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 105: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 106: lcfs.v1.Damaged
+	(*Order)(nil),                    // 107: lcfs.v1.Order
+	(*Attached)(nil),                 // 108: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 109: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 110: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 111: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 112: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 113: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 114: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 115: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 116: lcfs.v1.Copy
+	(*ShareNoteRequest)(nil),         // 117: lcfs.v1.ShareNoteRequest
+	(*ShareNoteReply)(nil),           // 118: lcfs.v1.ShareNoteReply
+	(*Note)(nil),                     // 119: lcfs.v1.Note
+	(*ListSnapshotsRequest)(nil),     // 120: lcfs.v1.ListSnapshotsRequest
+	(*RetentionChange)(nil),          // 121: lcfs.v1.RetentionChange
+	(*ListSnapshotsReply)(nil),       // 122: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 123: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 124: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 125: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 126: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 127: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 128: lcfs.v1.ScheduleSnapshotsReply
+	(*RecordOffsiteRequest)(nil),     // 129: lcfs.v1.RecordOffsiteRequest
+	(*OffsiteOutcome)(nil),           // 130: lcfs.v1.OffsiteOutcome
+	(*OffsiteLosses)(nil),            // 131: lcfs.v1.OffsiteLosses
+	(*OffsiteDisk)(nil),              // 132: lcfs.v1.OffsiteDisk
+	(*RecordOffsiteReply)(nil),       // 133: lcfs.v1.RecordOffsiteReply
+	(*UnderstandsRequest)(nil),       // 134: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 135: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 136: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 137: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 138: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 139: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 140: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 141: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 142: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 143: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 144: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 145: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 146: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 147: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 148: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 149: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 150: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 151: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 152: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 153: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 154: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 155: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 156: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 157: lcfs.v1.SetVolumeReply
+	(*SuspendVolumeRequest)(nil),     // 158: lcfs.v1.SuspendVolumeRequest
+	(*SuspendVolumeReply)(nil),       // 159: lcfs.v1.SuspendVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 160: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 161: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 162: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 163: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 164: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 165: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 166: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 167: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 168: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 169: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 170: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 171: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 172: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 173: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 174: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 175: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 176: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 177: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 178: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 179: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 180: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 181: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 182: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 183: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 184: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 185: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 186: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 187: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 188: lcfs.v1.LostChunksReply
+	(*RefillRoom)(nil),               // 189: lcfs.v1.RefillRoom
+	(*LostChunk)(nil),                // 190: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 191: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 192: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 193: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 194: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 195: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 196: lcfs.v1.Tally
+	(*Operations)(nil),               // 197: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 198: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 199: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 200: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 201: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 202: lcfs.v1.DashboardReply
+	nil,                              // 203: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 204: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 205: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 206: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 207: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 208: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 209: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -16183,14 +16276,14 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	17,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
 	28,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
 	49,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	90,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	91,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
 	50,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	82,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	83,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
 	52,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	92,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	93,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	94,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	94,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	93,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	94,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	95,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	95,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
 	54,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
 	59,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
 	58,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
@@ -16205,239 +16298,242 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	72,  // 25: lcfs.v1.Up.list_machines:type_name -> lcfs.v1.ListMachines
 	75,  // 26: lcfs.v1.Up.flush_mounts:type_name -> lcfs.v1.FlushMounts
 	77,  // 27: lcfs.v1.Up.find_open:type_name -> lcfs.v1.FindOpen
-	62,  // 28: lcfs.v1.Up.find_names:type_name -> lcfs.v1.FindNames
-	11,  // 29: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
-	12,  // 30: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
-	16,  // 31: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
-	23,  // 32: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	48,  // 33: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	51,  // 34: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	84,  // 35: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	88,  // 36: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	89,  // 37: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	83,  // 38: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	30,  // 39: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	53,  // 40: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	55,  // 41: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	79,  // 42: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	57,  // 43: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	61,  // 44: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	47,  // 45: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
-	45,  // 46: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
-	42,  // 47: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
-	43,  // 48: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
-	66,  // 49: lcfs.v1.Down.edits:type_name -> lcfs.v1.Edits
-	71,  // 50: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
-	73,  // 51: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
-	76,  // 52: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
-	78,  // 53: lcfs.v1.Down.open_files:type_name -> lcfs.v1.OpenFiles
-	63,  // 54: lcfs.v1.Down.found_names:type_name -> lcfs.v1.FoundNames
-	91,  // 55: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	94,  // 56: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	91,  // 57: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	85,  // 58: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 59: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	91,  // 60: lcfs.v1.Hello.doubtful_locks:type_name -> lcfs.v1.Lock
-	94,  // 61: lcfs.v1.Welcome.regained:type_name -> lcfs.v1.LockLease
-	195, // 62: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
-	15,  // 63: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
-	14,  // 64: lcfs.v1.KeepAlive.stopped:type_name -> lcfs.v1.Program
-	19,  // 65: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
-	20,  // 66: lcfs.v1.Get.list:type_name -> lcfs.v1.List
-	22,  // 67: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
-	22,  // 68: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
-	18,  // 69: lcfs.v1.Get.firm:type_name -> lcfs.v1.FirmTurn
-	23,  // 70: lcfs.v1.Listing.rows:type_name -> lcfs.v1.Rows
-	24,  // 71: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
-	25,  // 72: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	21,  // 73: lcfs.v1.Rows.tree:type_name -> lcfs.v1.Listing
-	27,  // 74: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	26,  // 75: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
-	29,  // 76: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	31,  // 77: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	32,  // 78: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	33,  // 79: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	34,  // 80: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	35,  // 81: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
-	36,  // 82: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
-	37,  // 83: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
-	39,  // 84: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
-	22,  // 85: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	38,  // 86: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
-	38,  // 87: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
-	38,  // 88: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
-	38,  // 89: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
-	23,  // 90: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	40,  // 91: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
-	56,  // 92: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	64,  // 93: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
-	68,  // 94: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	202, // 95: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
-	67,  // 96: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
-	69,  // 97: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
-	74,  // 98: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
-	81,  // 99: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	81,  // 100: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
-	81,  // 101: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
-	87,  // 102: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	85,  // 103: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	87,  // 104: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 105: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	91,  // 106: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	91,  // 107: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	96,  // 108: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	97,  // 109: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	100, // 110: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	103, // 111: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	104, // 112: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	105, // 113: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	98,  // 114: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	100, // 115: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	85,  // 116: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 117: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	99,  // 118: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	26,  // 119: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	101, // 120: lcfs.v1.Usage.warnings:type_name -> lcfs.v1.DiskWarning
-	102, // 121: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 122: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	107, // 123: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	109, // 124: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	111, // 125: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	112, // 126: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	84,  // 127: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	115, // 128: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	113, // 129: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	114, // 130: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	108, // 131: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	110, // 132: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	27,  // 133: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	26,  // 134: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	118, // 135: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
-	118, // 136: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
-	120, // 137: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	203, // 138: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
-	79,  // 139: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	204, // 140: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	205, // 141: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	81,  // 142: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	206, // 143: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	129, // 144: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
-	130, // 145: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
-	130, // 146: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
-	131, // 147: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
-	25,  // 148: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	25,  // 149: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	25,  // 150: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	84,  // 151: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	36,  // 152: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	36,  // 153: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	161, // 154: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	166, // 155: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	169, // 156: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	169, // 157: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	207, // 158: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	208, // 159: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	189, // 160: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	188, // 161: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
-	25,  // 162: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	84,  // 163: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	196, // 164: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	199, // 165: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 166: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 167: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 168: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 169: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	95,  // 170: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	149, // 171: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	151, // 172: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	162, // 173: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	162, // 174: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	164, // 175: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	153, // 176: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	155, // 177: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	157, // 178: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
-	159, // 179: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	167, // 180: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	167, // 181: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	167, // 182: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	170, // 183: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	137, // 184: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	139, // 185: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	141, // 186: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	143, // 187: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	145, // 188: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	147, // 189: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	172, // 190: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	174, // 191: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	176, // 192: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	178, // 193: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	180, // 194: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	182, // 195: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	193, // 196: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	186, // 197: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	190, // 198: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	190, // 199: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	184, // 200: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	119, // 201: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	122, // 202: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	124, // 203: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	126, // 204: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	200, // 205: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	128, // 206: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	133, // 207: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	135, // 208: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	197, // 209: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	116, // 210: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
-	5,   // 211: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 212: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 213: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 214: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	106, // 215: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	150, // 216: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	152, // 217: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	163, // 218: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	163, // 219: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	165, // 220: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	154, // 221: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	156, // 222: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	158, // 223: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
-	160, // 224: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	168, // 225: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	168, // 226: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	168, // 227: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	171, // 228: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	138, // 229: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	140, // 230: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	142, // 231: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	144, // 232: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	146, // 233: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	148, // 234: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	173, // 235: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	175, // 236: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	177, // 237: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	179, // 238: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	181, // 239: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	183, // 240: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	194, // 241: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	187, // 242: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	191, // 243: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	192, // 244: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	185, // 245: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	121, // 246: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	123, // 247: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	125, // 248: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	127, // 249: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	201, // 250: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	132, // 251: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	134, // 252: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	136, // 253: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	198, // 254: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	117, // 255: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
-	211, // [211:256] is the sub-list for method output_type
-	166, // [166:211] is the sub-list for method input_type
-	166, // [166:166] is the sub-list for extension type_name
-	166, // [166:166] is the sub-list for extension extendee
-	0,   // [0:166] is the sub-list for field type_name
+	81,  // 28: lcfs.v1.Up.take_clean_up:type_name -> lcfs.v1.TakeCleanUp
+	62,  // 29: lcfs.v1.Up.find_names:type_name -> lcfs.v1.FindNames
+	11,  // 30: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
+	12,  // 31: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
+	16,  // 32: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
+	23,  // 33: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
+	48,  // 34: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	51,  // 35: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	85,  // 36: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	89,  // 37: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	90,  // 38: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	84,  // 39: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	30,  // 40: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	53,  // 41: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	55,  // 42: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	79,  // 43: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	57,  // 44: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	61,  // 45: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	47,  // 46: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
+	45,  // 47: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
+	42,  // 48: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
+	43,  // 49: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
+	66,  // 50: lcfs.v1.Down.edits:type_name -> lcfs.v1.Edits
+	71,  // 51: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
+	73,  // 52: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
+	76,  // 53: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
+	78,  // 54: lcfs.v1.Down.open_files:type_name -> lcfs.v1.OpenFiles
+	63,  // 55: lcfs.v1.Down.found_names:type_name -> lcfs.v1.FoundNames
+	92,  // 56: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	95,  // 57: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	92,  // 58: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	86,  // 59: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 60: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
+	92,  // 61: lcfs.v1.Hello.doubtful_locks:type_name -> lcfs.v1.Lock
+	95,  // 62: lcfs.v1.Welcome.regained:type_name -> lcfs.v1.LockLease
+	196, // 63: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	15,  // 64: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
+	14,  // 65: lcfs.v1.KeepAlive.stopped:type_name -> lcfs.v1.Program
+	19,  // 66: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
+	20,  // 67: lcfs.v1.Get.list:type_name -> lcfs.v1.List
+	22,  // 68: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
+	22,  // 69: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
+	18,  // 70: lcfs.v1.Get.firm:type_name -> lcfs.v1.FirmTurn
+	23,  // 71: lcfs.v1.Listing.rows:type_name -> lcfs.v1.Rows
+	24,  // 72: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
+	25,  // 73: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
+	21,  // 74: lcfs.v1.Rows.tree:type_name -> lcfs.v1.Listing
+	27,  // 75: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	26,  // 76: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
+	29,  // 77: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	31,  // 78: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	32,  // 79: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	33,  // 80: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	34,  // 81: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	35,  // 82: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
+	36,  // 83: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
+	37,  // 84: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
+	39,  // 85: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
+	22,  // 86: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	38,  // 87: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
+	38,  // 88: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
+	38,  // 89: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
+	38,  // 90: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
+	23,  // 91: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	40,  // 92: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
+	56,  // 93: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	64,  // 94: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
+	68,  // 95: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
+	203, // 96: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	67,  // 97: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
+	69,  // 98: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
+	74,  // 99: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
+	82,  // 100: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	82,  // 101: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
+	82,  // 102: lcfs.v1.Snapshots.recent:type_name -> lcfs.v1.Snapshot
+	82,  // 103: lcfs.v1.Snapshots.clean_ups:type_name -> lcfs.v1.Snapshot
+	82,  // 104: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
+	88,  // 105: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	86,  // 106: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	88,  // 107: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 108: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	92,  // 109: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	92,  // 110: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	97,  // 111: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	98,  // 112: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	101, // 113: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	104, // 114: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	105, // 115: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	106, // 116: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	99,  // 117: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	101, // 118: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	86,  // 119: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 120: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	100, // 121: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	26,  // 122: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	102, // 123: lcfs.v1.Usage.warnings:type_name -> lcfs.v1.DiskWarning
+	103, // 124: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 125: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	108, // 126: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	110, // 127: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	112, // 128: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	113, // 129: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	85,  // 130: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	116, // 131: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	114, // 132: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	115, // 133: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	109, // 134: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	111, // 135: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	27,  // 136: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	26,  // 137: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	119, // 138: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
+	119, // 139: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
+	121, // 140: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
+	204, // 141: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	79,  // 142: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	205, // 143: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	206, // 144: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	82,  // 145: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	207, // 146: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	130, // 147: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	131, // 148: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
+	131, // 149: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
+	132, // 150: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
+	25,  // 151: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	25,  // 152: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	25,  // 153: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	85,  // 154: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	36,  // 155: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	36,  // 156: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	162, // 157: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	167, // 158: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	170, // 159: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	170, // 160: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	208, // 161: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	209, // 162: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	190, // 163: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	189, // 164: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
+	25,  // 165: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	85,  // 166: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	197, // 167: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	200, // 168: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 169: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 170: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 171: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 172: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	96,  // 173: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	150, // 174: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	152, // 175: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	163, // 176: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	163, // 177: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	165, // 178: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	154, // 179: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	156, // 180: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	158, // 181: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
+	160, // 182: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	168, // 183: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	168, // 184: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	168, // 185: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	171, // 186: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	138, // 187: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	140, // 188: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	142, // 189: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	144, // 190: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	146, // 191: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	148, // 192: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	173, // 193: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	175, // 194: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	177, // 195: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	179, // 196: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	181, // 197: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	183, // 198: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	194, // 199: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	187, // 200: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	191, // 201: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	191, // 202: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	185, // 203: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	120, // 204: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	123, // 205: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	125, // 206: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	127, // 207: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	201, // 208: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	129, // 209: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	134, // 210: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	136, // 211: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	198, // 212: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	117, // 213: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
+	5,   // 214: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 215: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 216: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 217: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	107, // 218: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	151, // 219: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	153, // 220: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	164, // 221: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	164, // 222: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	166, // 223: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	155, // 224: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	157, // 225: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	159, // 226: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
+	161, // 227: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	169, // 228: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	169, // 229: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	169, // 230: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	172, // 231: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	139, // 232: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	141, // 233: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	143, // 234: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	145, // 235: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	147, // 236: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	149, // 237: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	174, // 238: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	176, // 239: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	178, // 240: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	180, // 241: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	182, // 242: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	184, // 243: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	195, // 244: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	188, // 245: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	192, // 246: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	193, // 247: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	186, // 248: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	122, // 249: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	124, // 250: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	126, // 251: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	128, // 252: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	202, // 253: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	133, // 254: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	135, // 255: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	137, // 256: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	199, // 257: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	118, // 258: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
+	214, // [214:259] is the sub-list for method output_type
+	169, // [169:214] is the sub-list for method input_type
+	169, // [169:169] is the sub-list for extension type_name
+	169, // [169:169] is the sub-list for extension extendee
+	0,   // [0:169] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -16473,6 +16569,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Up_ListMachines)(nil),
 		(*Up_FlushMounts)(nil),
 		(*Up_FindOpen)(nil),
+		(*Up_TakeCleanUp)(nil),
 		(*Up_FindNames)(nil),
 	}
 	file_pkg_wire_control_proto_msgTypes[8].OneofWrappers = []any{
@@ -16520,7 +16617,7 @@ func file_pkg_wire_control_proto_init() {
 	file_pkg_wire_control_proto_msgTypes[35].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[39].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[50].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[94].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[95].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -16530,7 +16627,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_HeldRanges)(nil),
 		(*Report_DoubtedChunk)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[105].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[106].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -16541,20 +16638,20 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_Distrust)(nil),
 		(*Order_GetInventory)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[115].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[118].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[116].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[119].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[120].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[121].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[148].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[154].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[122].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[149].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[155].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   208,
+			NumMessages:   209,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

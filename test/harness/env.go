@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
 // Seed returns the seed of a randomised test: LCFS_TEST_SEED, or 1 if that is not set.
@@ -30,7 +31,12 @@ func EnvNumber(t testing.TB, name string, otherwise uint64) uint64 {
 }
 
 // EnvWithoutSettings returns the environment without the variables LCFS_…, so that the settings of
-// the person who runs a test do not reach lcfs.
+// the person who runs a test do not reach lcfs. The masters of this environment take no recent
+// snapshots, which would keep deleted data depending on the clock; see ShortMinute.
 func EnvWithoutSettings() []string {
-	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "LCFS_") })
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "LCFS_") })
+	return append(env, "LCFS_TEST_MINUTE=1000h")
 }
+
+// ShortMinute returns the variable with which masters take a recent snapshot at each period.
+func ShortMinute(period time.Duration) string { return "LCFS_TEST_MINUTE=" + period.String() }

@@ -44,6 +44,13 @@ func (cs *calls) TakeTemporary(ctx context.Context, tag uint64) (name string, er
 	return d.GetTemporary(), err
 }
 
+// TakeCleanUp takes the snapshot of a clean-up, and returns its name. A request that is repeated on
+// a new stream may take two. Kind Unsupported: a master runs an older release.
+func (cs *calls) TakeCleanUp(ctx context.Context) (name string, err error) {
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_TakeCleanUp{TakeCleanUp: &wire.TakeCleanUp{}}})
+	return d.GetTemporary(), err
+}
+
 // DropTemporary drops the session's snapshot with this tag. Kind NotFound: there is none, perhaps
 // because the request was repeated on a new stream.
 func (cs *calls) DropTemporary(ctx context.Context, tag uint64) error {

@@ -17,6 +17,12 @@
 // A snapshot may lack a project. The masters then serve the record and the attributes of its top
 // directory, and refuse all other rows with Kind AccessDenied.
 //
+// # Brief snapshots
+//
+// The recent snapshots and those of clean-ups belong to the history, and a directory's list has
+// them. But they are never Latest, and neither Backup nor UTC shows them: a backup would lose its
+// snapshot halfway. An expired recent snapshot is in no list, and is served while the masters keep it.
+//
 // # Nodes
 //
 // Programs see inode numbers that consist of the inode's own 48 bits and 16 upper bits for the

@@ -1,6 +1,7 @@
 package snapshotfs
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -25,12 +26,19 @@ type Info struct {
 	Taken     time.Time
 	Scheduled bool  // the schedule took it and will delete it
 	Bytes     int64 // bytes that only this snapshot keeps
+
+	Recent  bool      `json:",omitempty"` // it is one of the last minutes with changes
+	Expires time.Time `json:",omitzero"`  // of the snapshot of a clean-up
 }
+
+// isBrief reports whether the snapshot is a recent one or that of a clean-up. Such a snapshot is
+// never Latest, and is not in Backup or UTC.
+func (i Info) isBrief() bool { return i.Recent || !i.Expires.IsZero() }
 
 // ListDates returns the names and dates of snapshots, for when.When.Choose.
 func ListDates(all []Info) (dates []when.Snapshot) {
 	for _, i := range all {
-		dates = append(dates, when.Snapshot{Name: i.Name, Taken: i.Taken})
+		dates = append(dates, when.Snapshot{Name: i.Name, Taken: i.Taken, Recent: i.Recent, Expires: i.Expires})
 	}
 	return dates
 }
@@ -49,7 +57,10 @@ type snapshotList struct {
 	at        time.Time // when the request was sent
 	dir       string    // name of the snapshots' directory; "": the masters know no snapshots
 	snapshots []Info    // oldest first
-	temporary []Info    // of this session; they can be found, but are never listed
+	history   []Info    // those and the brief ones, oldest first
+	// These can be found, but are never listed.
+	temporary []Info // of this session
+	expired   []Info // recent ones that stay for the commands which have chosen them, oldest first
 }
 
 // get returns an answer of the masters that is at most age old. Concurrent callers share one
@@ -124,20 +135,58 @@ func (s *snapshotList) fill(r *wire.Snapshots) {
 	seen := map[string]bool{"": true, ".": true, "..": true, Latest: true}
 	valid := func(all []*wire.Snapshot) (list []Info) {
 		for _, i := range all {
-			if !seen[i.Name] && len(i.Name) <= lcfs.MaxName && !strings.ContainsAny(i.Name, "/\x00") {
-				seen[i.Name] = true
-				list = append(list, Info{Number: i.Number, Name: i.Name, Taken: time.Unix(0, i.Taken),
-					Scheduled: i.Scheduled, Bytes: i.Bytes})
+			if seen[i.Name] || len(i.Name) > lcfs.MaxName || strings.ContainsAny(i.Name, "/\x00") {
+				continue
 			}
+			seen[i.Name] = true
+			info := Info{Number: i.Number, Name: i.Name, Taken: time.Unix(0, i.Taken), Scheduled: i.Scheduled,
+				Bytes: i.Bytes}
+			if i.Expires != 0 {
+				info.Expires = time.Unix(0, i.Expires)
+			}
+			list = append(list, info)
 		}
 		return list
 	}
 	s.snapshots, s.temporary = valid(r.GetSnapshots()), valid(r.GetTemporary())
+	s.history = slices.Concat(s.snapshots, valid(r.GetCleanUps()))
+	for _, listed := range r.GetRecent() {
+		for _, i := range valid([]*wire.Snapshot{listed}) {
+			i.Recent = true
+			if listed.Expired {
+				s.expired = append(s.expired, i)
+			} else {
+				s.history = append(s.history, i)
+			}
+		}
+	}
+	slices.SortFunc(s.history, compareNumbers)
+}
+
+func compareNumbers(a, b Info) int { return cmp.Compare(a.Number, b.Number) }
+
+// historyAsOf returns the history with the expired snapshots that a command still needs: the one
+// that it names, and those that were listed when it began. Each new recent snapshot expires one.
+func (s *snapshotList) historyAsOf(began time.Time, named string) []Info {
+	first := len(s.expired)
+	for _, i := range s.history {
+		if i.Recent && !began.IsZero() && i.Taken.After(began) {
+			first--
+		}
+	}
+	all := slices.Clone(s.history)
+	for at, i := range s.expired {
+		if at >= first || i.Name == named {
+			all = append(all, i)
+		}
+	}
+	slices.SortFunc(all, compareNumbers)
+	return all
 }
 
 // find returns the first snapshot that matches the predicate is, or nil.
 func (s *snapshotList) find(is func(*Info) bool) *Info {
-	for _, list := range [][]Info{s.snapshots, s.temporary} {
+	for _, list := range [][]Info{s.history, s.temporary, s.expired} {
 		if i := slices.IndexFunc(list, func(i Info) bool { return is(&i) }); i >= 0 {
 			return &list[i]
 		}

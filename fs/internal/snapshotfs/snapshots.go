@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -77,13 +78,35 @@ func (s *Snapshots) Join(d *filedata.Data) { s.data = d }
 // Off returns Config.Off.
 func (s *Snapshots) Off() bool { return s.cfg.Off }
 
-// All lists the snapshots, oldest first.
+// All lists the snapshots, oldest first, without the brief ones.
 func (s *Snapshots) All(ctx context.Context) ([]Info, error) {
 	list, err := s.cache.get(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
 	return list.snapshots, nil
+}
+
+// History is All with the recent snapshots and those of clean-ups. A command that goes on with
+// earlier work gives its beginning and its snapshot, to get the recent snapshots that have expired
+// since. Both may be zero.
+func (s *Snapshots) History(ctx context.Context, began time.Time, named string) ([]Info, error) {
+	list, err := s.cache.get(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	return list.historyAsOf(began, named), nil
+}
+
+// ListGone asks the masters anew, and returns those of some snapshots that cannot be read any more.
+func (s *Snapshots) ListGone(ctx context.Context, used []Info) ([]Info, error) {
+	list, err := s.cache.get(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(slices.Clone(used), func(u Info) bool {
+		return list.find(func(i *Info) bool { return i.Number == u.Number }) != nil
+	}), nil
 }
 
 // Hidden reports whether name is the hidden name under which directories show their snapshots.
@@ -113,6 +136,15 @@ func (s *Snapshots) timesJSON(ctx context.Context) ([]byte, error) {
 		times[i.Name] = i.Taken
 	}
 	return json.Marshal(times)
+}
+
+// briefJSON returns the value of Brief.
+func (s *Snapshots) briefJSON(ctx context.Context) ([]byte, error) {
+	all, err := s.History(ctx, time.Time{}, "")
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(ListDates(slices.DeleteFunc(all, func(i Info) bool { return !i.isBrief() })))
 }
 
 // Find returns the snapshot with this name. Kind NotFound: there is no such snapshot.
@@ -255,7 +287,7 @@ func (s *Snapshots) listContaining(ctx context.Context, dir *ops.Attr) (have []I
 // listSinceCreation drops the snapshots in which a directory of the present does not exist yet. The
 // directory has existed ever since its creation, so a binary search finds the first of the others.
 func (s *Snapshots) listSinceCreation(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
-	all, err := s.All(ctx)
+	all, err := s.History(ctx, time.Time{}, "")
 	if err != nil {
 		return nil, err
 	}

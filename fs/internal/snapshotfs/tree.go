@@ -3,6 +3,7 @@ package snapshotfs
 import (
 	"context"
 	"math"
+	"slices"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
@@ -19,6 +20,10 @@ const lastCookie = math.MaxInt64
 // names alone do not give the times: people choose some names, and the others use the masters' time
 // zone.
 const Times = "user.lcfs.times"
+
+// Brief names a further attribute there, for the snapshots that Times leaves out: the recent ones,
+// and those of clean-ups. Its value is a JSON list of when.Snapshot.
+const Brief = "user.lcfs.brief"
 
 // Present is the part of the present volume that a Tree needs.
 type Present interface {
@@ -188,8 +193,8 @@ func (t *Tree) listDirAttr(ctx context.Context, dir lcfs.Ino) (ops.Attr, error) 
 	}
 	a.Ino, a.Mode, a.Nlink = ListNodeOf(dir), meta.TypeDir|a.Mode&0o555, 2
 	list, err := t.all.cache.get(ctx, listAge)
-	if err == nil && len(list.snapshots) > 0 {
-		a.Mtime = list.snapshots[len(list.snapshots)-1].Taken.UnixNano()
+	if err == nil && len(list.history) > 0 {
+		a.Mtime = list.history[len(list.history)-1].Taken.UnixNano()
 		a.Ctime = a.Mtime
 	}
 	return a, err
@@ -275,6 +280,7 @@ func (t *Tree) listSnapshots(ctx context.Context, node lcfs.Ino, w *metadata.Dir
 	for _, i := range there {
 		w.Page = append(w.Page, i.dirEntry(i.Name, ino))
 	}
+	there = slices.DeleteFunc(there, Info.isBrief)
 	if len(there) > 0 {
 		latest := there[len(there)-1].linkAttr(linkToName)
 		w.Page = append(w.Page, metadata.Entry{Name: Latest, Ino: latest.Ino, Type: meta.TypeSymlink >> 12,
@@ -309,6 +315,8 @@ func (t *Tree) GetXattr(ctx context.Context, node lcfs.Ino, name string) ([]byte
 		return t.now.GetXattr(ctx, ino, name)
 	case slot == slotList && name == Times:
 		return t.all.timesJSON(ctx)
+	case slot == slotList && name == Brief:
+		return t.all.briefJSON(ctx)
 	case slot > slots || isHiddenDir(node):
 		return nil, lcfs.E("get attribute", lcfs.NoAttr, nil)
 	}

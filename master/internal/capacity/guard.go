@@ -203,6 +203,20 @@ func (g *Guard) Ceiling() int64 {
 	return max(g.stops[0], g.stops[1])
 }
 
+// IsCrowded reports whether the state has grown so far that a further volume may soon be refused,
+// or that it takes half of the ceiling.
+func (g *Guard) IsCrowded() bool {
+	stored, _ := g.term.State.Size()
+	if stored > g.Ceiling()/2 {
+		return true
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	d := g.smallestDisk()
+	hasFurther := len(g.peak) > 0
+	return hasFurther && d.master != "" && g.roomLeft(stored) < d.limit*5/8
+}
+
 // Judge reports whether a volume must add no metadata, and whether that may soon be so. underWay is
 // the size of the caller's commands that are not applied yet.
 func (g *Guard) Judge(n lcfs.VolumeNumber, underWay int64) (refused, scarce bool) {

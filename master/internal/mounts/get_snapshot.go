@@ -55,6 +55,7 @@ func (t *mountStream) answerSnapshotGet(id uint64, g *wire.Get) {
 		t.sendError(id, lcfs.Errorf("get", lcfs.Stale, "snapshot %d is not there any more", g.Snapshot))
 		return
 	}
+	t.all.volumes.snapshots.NoteRead(g.Snapshot)
 	a.rows.Chunks = t.chunkRows(a.chunks, false)
 	t.sendAfterKeyring(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: &a.rows}})
 }

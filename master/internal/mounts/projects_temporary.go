@@ -11,12 +11,15 @@ import (
 
 const maxTemporaries = 64 // most unanswered requests of one mount about temporary snapshots
 
-// Snapshots takes and drops the temporary snapshots of sessions.
+// Snapshots takes and drops the snapshots that mounts ask for.
 type Snapshots interface {
 	// Flush waits for a limited time until the mounts have sent their pending changes.
 	Flush(ctx context.Context, scope state.Scope) (without []string)
 	TakeTemporary(ctx context.Context, scope state.Scope, sid lcfs.SessionID, tag uint64) (name string, err error)
 	DropTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) error
+	TakeCleanUp(scope state.Scope) (name string, err error)
+	// NoteRead keeps an expired snapshot for a mount that reads it.
+	NoteRead(snapshot uint64)
 }
 
 // queueTemporarySnapshot queues a request to take or drop a temporary snapshot. The reader cannot
@@ -26,7 +29,7 @@ func (t *mountStream) queueTemporarySnapshot(q temporaryRequest) {
 	switch {
 	case q.take && (t.readOnly || !t.mayWrite()):
 		t.sendError(q.id, errOnlyReads)
-	case q.take && t.projectRight() == 0:
+	case q.take && !q.isCleanUp && t.projectRight() == 0:
 		t.sendError(q.id, missingRightError(op, "the right", "--projects=own"))
 	case t.temporariesDue.Add(1) > maxTemporaries:
 		t.temporariesDue.Add(-1)
@@ -38,8 +41,9 @@ func (t *mountStream) queueTemporarySnapshot(q temporaryRequest) {
 
 // temporaryRequest is a request to take or drop a temporary snapshot.
 type temporaryRequest struct {
-	id, tag uint64
-	take    bool
+	id, tag   uint64
+	take      bool
+	isCleanUp bool // the snapshot to take is that of a clean-up, which any writer may ask for
 }
 
 // answerTemporarySnapshots answers requests in order, so that a request that the mount has given up
@@ -48,15 +52,18 @@ func (t *mountStream) answerTemporarySnapshots(requests []temporaryRequest) {
 	scope := state.OnlyVolume(t.all.number)
 	if slices.ContainsFunc(requests, func(q temporaryRequest) bool { return q.take }) {
 		if without := t.all.volumes.snapshots.Flush(t.ctx, scope); len(without) > 0 && t.ctx.Err() == nil {
-			t.all.log.Warn("a temporary snapshot may lack changes that were not synced", "mounts", without)
+			t.all.log.Warn("a mount's snapshot may lack changes that were not synced", "mounts", without)
 		}
 	}
 	for _, q := range requests {
 		var name string
 		var err error
-		if q.take {
+		switch {
+		case q.isCleanUp:
+			name, err = t.all.volumes.snapshots.TakeCleanUp(scope)
+		case q.take:
 			name, err = t.all.volumes.snapshots.TakeTemporary(t.ctx, scope, t.sid, q.tag)
-		} else {
+		default:
 			err = t.all.volumes.snapshots.DropTemporary(t.ctx, t.sid, q.tag)
 		}
 		t.temporariesDue.Add(-1)

@@ -10,6 +10,8 @@ type Snapshots interface {
 	// Yield has snapshots dropped for lack of space, and reports whether space may become free
 	// soon.
 	Yield() bool
+	// YieldRecent is Yield for the recent snapshots alone.
+	YieldRecent() bool
 }
 
 // wantedSpareBytes returns the free bytes that a server should have beyond its reservations. With
@@ -20,11 +22,19 @@ func wantedSpareBytes(capacity uint64) int64 {
 
 // LowOnSpace reports whether so many chunkservers are nearly full that new chunks could soon
 // find no room.
-func (m *Manager) LowOnSpace() bool {
+func (m *Manager) LowOnSpace() bool { return m.lacksMargin(wantedSpareBytes) }
+
+// IsCrowded is LowOnSpace with a margin that comes before those of the volumes' shares.
+func (m *Manager) IsCrowded() bool {
+	return m.lacksMargin(func(capacity uint64) int64 { return max(int64(capacity/10), 3*wantedSpareBytes(capacity)) })
+}
+
+// lacksMargin reports whether too few chunkservers for a new chunk have a margin of free bytes.
+func (m *Manager) lacksMargin(margin func(capacity uint64) int64) bool {
 	known := m.servers.ListServers()
 	full, others := 0, 0
 	for _, s := range m.Candidates() {
-		if u := known[s.ID].Usage; u != nil && s.Free < wantedSpareBytes(u.Capacity) {
+		if u := known[s.ID].Usage; u != nil && s.Free < margin(u.Capacity) {
 			full++
 		} else {
 			others++
@@ -80,7 +90,7 @@ func (m *Manager) readSnapshotPins() snapshotPins {
 	m.term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
 			times := p[s.Scope]
-			if !s.IsManual() || s.Going {
+			if s.MayYield() || s.Going {
 				times.goes = s.Taken
 			} else {
 				times.stays = s.Taken

@@ -89,9 +89,9 @@ func (m *Manager) OpenChunk(n lcfs.VolumeNumber, o *wire.OpenChunk, d *placement
 	switch err := m.chooseServers(n, open, o, candidates, wish); {
 	case err == errBeyondShare && m.awaitsServers():
 		return nil, lcfs.Errorf(op, lcfs.Busy, "chunkservers are still connecting to the new leader")
-	case err == errBeyondShare && m.hurryErasures():
+	case err == errBeyondShare && (m.snapshots.YieldRecent() || m.hurryErasures()):
 		return nil, lcfs.E(op, lcfs.Busy, err)
-	case err == errBeyondShare: // no snapshot goes for this volume
+	case err == errBeyondShare: // no other snapshot goes for this volume
 		return nil, err
 	case err != nil:
 		m.compactor.demand.noteRefusal(wish.Replicas, time.Now())
@@ -244,7 +244,7 @@ func (m *Manager) StatFS(project lcfs.ProjectID) *wire.StatFSReply {
 		n := v.Counters()
 		r.Inodes = n.Inodes
 		for _, s := range v.Snapshots() {
-			if !s.IsManual() || s.Going {
+			if s.MayYield() || s.Going {
 				r.Yields += uint64(max(0, s.Bytes))
 			}
 		}

@@ -32,7 +32,7 @@ type clusterMetrics struct {
 	mounts                                     emitter
 	leases, recalled, unsettled, oldest        emitter
 	mountCount, mountTime, mountRead, wrote    emitter
-	mountErrors, oneZone, zoneFull             emitter
+	mountErrors, oneZone, zoneFull, recent     emitter
 
 	coding   codingMetrics
 	projects projectMetrics
@@ -87,6 +87,8 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 		"Bytes of copies that were made anew or moved, and verified, since this master started.")
 	c.yielded = c.newGauge("lcfs_cluster_yielded_snapshots",
 		"Snapshots that have gone before their time within a day, as disks were full.")
+	c.recent = c.newGauge("lcfs_cluster_recent_snapshot_bytes",
+		"Room that the recent snapshots take on the chunkservers, about. They give it back before disks are full.")
 	c.oneZone = c.newGauge("lcfs_cluster_zone_only_bytes",
 		"Length of the chunks that want several copies, and have all in this zone; only with several zones.", "zone")
 	c.zoneFull = c.newGauge("lcfs_cluster_zone_full", "1 for a zone whose working chunkservers are all full.", "zone")
@@ -215,6 +217,7 @@ func (c *clusterMetrics) collectChunks(ch chan<- prometheus.Metric, s *status.Cl
 	c.left(ch, float64(s.Repair.Bytes))
 	c.balance(ch, float64(s.Balance.Bytes))
 	c.yielded(ch, float64(s.Snapshots.Yielded))
+	c.recent(ch, float64(estimateRecentOnDisks(s)))
 	for _, z := range s.Zones {
 		c.oneZone(ch, float64(z.Bytes), z.Name)
 		c.zoneFull(ch, oneIf[z.Full], z.Name)

@@ -69,13 +69,32 @@ func (d *diagnosis) checkSpace() (out []status.Reason) {
 	return out
 }
 
+func percent(used, capacity uint64) float64 { return 100 * float64(used) / float64(max(capacity, 1)) }
+
+// measureRecentShare estimates the part of the chunkservers' used bytes that recent snapshots hold.
+// That room comes back by itself.
+func measureRecentShare(s *status.Cluster) float64 {
+	var used uint64
+	for _, c := range s.Chunkservers {
+		if c.State != status.Left && c.Reported {
+			used += c.Used
+		}
+	}
+	return min(1, float64(estimateRecentOnDisks(s))/float64(max(used, 1)))
+}
+
+// estimateRecentOnDisks returns the bytes of the recent snapshots, with their replicas.
+func estimateRecentOnDisks(s *status.Cluster) int64 {
+	return s.Snapshots.RecentBytes * int64(min(s.Chunks.Wanted, len(s.Chunkservers)))
+}
+
 // checkFillingServers reports the chunkservers that are nearly full, and the single disks that are
 // full. checkFullServers has the servers that are full.
 func (d *diagnosis) checkFillingServers() (out []status.Reason) {
-	percent := func(used, capacity uint64) float64 { return 100 * float64(used) / float64(max(capacity, 1)) }
 	was := cmp.Or(d.wasFilling, &fillingMemory{})
 	serverMark, clusterMark := chooseFillingMark(&was.server), chooseFillingMark(&was.cluster)
 	var used, capacity uint64
+	lasting := 1 - measureRecentShare(d.Cluster)
 	var servers, disks []string
 	for _, c := range d.Chunkservers {
 		if c.State == status.Left || !c.Reported {
@@ -85,7 +104,7 @@ func (d *diagnosis) checkFillingServers() (out []status.Reason) {
 		if c.Full {
 			continue
 		}
-		if c.FailedDisks == 0 && percent(c.Used, c.Capacity) > serverMark {
+		if c.FailedDisks == 0 && lasting*percent(c.Used, c.Capacity) > serverMark {
 			servers = append(servers, string(c.ID))
 		}
 		for _, w := range c.Warnings {
@@ -95,7 +114,7 @@ func (d *diagnosis) checkFillingServers() (out []status.Reason) {
 		}
 	}
 	r := newReason("", status.Healthy, "", remedyForSpace).WithTopic(spaceTopic)
-	isClusterFilling := percent(used, capacity) > clusterMark
+	isClusterFilling := lasting*percent(used, capacity) > clusterMark
 	was.server.Store(len(servers) > 0)
 	was.cluster.Store(isClusterFilling)
 	switch {

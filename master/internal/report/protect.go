@@ -17,7 +17,7 @@ func findIdleProtection(v *state.View) string {
 	if _, known := v.ScheduleBeforeOff(); known {
 		return "on"
 	}
-	return "hourly=24 daily=7 weekly=4"
+	return "hourly=24 daily=7 weekly=6"
 }
 
 // checkProtection gives the hints about the setting protect. checkFullServers judges whether

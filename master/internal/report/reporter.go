@@ -158,6 +158,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 		d.acceptsTwo = v.Setting(clustersetting.TwoMasters) == "accept"
 		d.noOptions = v.ClusterVersion() < state.WithSnapshots
 		d.idleProtection = findIdleProtection(v)
+		s.Snapshots.RecentYield = r.Snapshots.IsCrowded() && v.RecentToKeep() > 0 && !v.Schedule().IsOff()
 	})
 	s.Snapshots.ShortOfSpace = s.Snapshots.Protected > 0 && r.Replicas.LowOnSpace()
 	if _, restored := r.Snapshots.CountYielding(); restored > 0 && r.Replicas.LowOnSpace() {
@@ -240,14 +241,21 @@ func countChunks(n *state.Tally, wanted uint8) status.Chunks {
 func sumSnapshots(v *state.View) (s status.Snapshots) {
 	s.Protected = len(snapshots.ListProtected(v))
 	for _, row := range v.Snapshots() {
-		switch s.Bytes += row.Bytes; {
+		s.Bytes += row.Bytes
+		if row.Recent {
+			s.RecentBytes += row.Bytes
+		}
+		switch {
 		case row.Going:
+		case row.Recent:
+			s.Recent++
 		case row.IsTemporary():
 			s.Temporary++
 		default:
 			s.Total++
 		}
 	}
+	s.Recent, s.RecentBytes = min(s.Recent, v.RecentToKeep()), max(0, min(s.RecentBytes, s.Bytes))
 	return s
 }
 

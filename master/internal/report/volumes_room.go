@@ -60,7 +60,7 @@ func adviseDeletion(v *state.View, n lcfs.VolumeNumber, name string) string {
 	var shared []state.Snapshot
 	protected := snapshots.ListProtected(v)
 	for _, s := range v.Snapshots() {
-		if s.Going || !s.Scope.Includes(n) {
+		if s.Going || s.Recent || !s.Scope.Includes(n) {
 			continue
 		}
 		isProtected := slices.ContainsFunc(protected, func(p state.Snapshot) bool { return p.Number == s.Number })

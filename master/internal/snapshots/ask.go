@@ -1,8 +1,10 @@
 package snapshots
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"path"
 	"slices"
 	"strings"
@@ -16,7 +18,8 @@ import (
 )
 
 const (
-	byTime = "2006-01-02_15.04" // layout of the name of a snapshot that was given none
+	byTime   = "2006-01-02_15.04" // layout of the name of a snapshot that was given none
+	bySecond = byTime + ".05"
 	// Latest is the name under which mounts show the newest snapshot.
 	Latest = "latest"
 	byUTC  = ".utc" // mounts show the snapshots by their times there, for Samba
@@ -125,36 +128,54 @@ func checkName(name string) error {
 	return lcfs.Errorf("name snapshot", lcfs.Invalid, "the name %q %s", state.CleanText(name), why)
 }
 
-// takeSnapshot proposes a snapshot. An unnamed snapshot is named after the time, plus a number if
-// that name is taken.
+// takeSnapshot proposes a snapshot. An unnamed snapshot is named after the time.
 func (m *Manager) takeSnapshot(wish state.TakeSnapshot, now time.Time) (s state.Snapshot, err error) {
 	if err := m.checkVersion(); err != nil {
 		return s, err
 	}
+	scope := m.widenScope(wish.Scope)
+	return m.takeNamed(cmp.Or(wish.Name, now.Format(byTime)), wish.Name == "", scope, func(name string) state.Command {
+		return &state.TakeSnapshot{Name: name, Scheduled: wish.Scheduled, Scope: scope}
+	})
+}
+
+// widenScope returns the scope for a command: an older master may know only AllVolumes.
+func (m *Manager) widenScope(scope state.Scope) state.Scope {
 	m.Term.View(func(v *state.View) {
 		if !v.KnowsScopes() {
-			wish.Scope = state.AllVolumes
+			scope = state.AllVolumes
 		}
 	})
-	name := wish.Name
-	for n := 1; ; n++ {
-		if name == "" {
-			if wish.Name = now.Format(byTime); n > 1 {
-				wish.Name = state.NumberedName(wish.Name, n)
-			}
-		}
-		if _, err = m.Term.Propose(&wish); name != "" || lcfs.KindOf(err) != lcfs.Exist {
-			break
-		}
+	return scope
+}
+
+// takeNamed proposes the command that takes a snapshot. With mayNumber, it adds a number to a name
+// that is in use.
+func (m *Manager) takeNamed(wanted string, mayNumber bool, scope state.Scope,
+	makeCommand func(name string) state.Command) (s state.Snapshot, err error) {
+	name := wanted
+	_, err = m.Term.Propose(makeCommand(name))
+	for n := 2; mayNumber && lcfs.KindOf(err) == lcfs.Exist; n++ {
+		name = state.NumberedName(wanted, n)
+		_, err = m.Term.Propose(makeCommand(name))
 	}
 	if err != nil {
 		return s, err
 	}
-	s, err = m.findSnapshot(m.qualifiedName(state.Snapshot{Name: wish.Name, Scope: wish.Scope}))
+	s, err = m.findSnapshot(m.qualifiedName(state.Snapshot{Name: name, Scope: scope}))
 	if err == nil {
-		m.log.Info("snapshot taken", "name", m.qualifiedName(s), "by_itself", s.Scheduled)
+		m.logChange("snapshot taken", s)
 	}
 	return s, err
+}
+
+// logChange logs a recent snapshot only for debugging, as one comes and goes each minute.
+func (m *Manager) logChange(what string, s state.Snapshot) {
+	level := slog.LevelInfo
+	if s.Recent {
+		level = slog.LevelDebug
+	}
+	m.log.Log(context.Background(), level, what, "name", m.qualifiedName(s), "by_itself", s.Scheduled || s.Recent)
 }
 
 // checkVersion returns an error unless all masters support the snapshot commands. An older master

@@ -1,5 +1,5 @@
 // Package snapshots manages the snapshots of the volumes during one leader's term. It takes
-// scheduled, manual and temporary snapshots, drops the expired and the deleted ones, and frees the
+// scheduled, recent, manual and temporary snapshots and those of clean-ups, drops the expired and the deleted ones, and frees the
 // data that only they held. Package state defines how a snapshot is stored.
 //
 // # Invariants
@@ -12,7 +12,14 @@
 //     spares them, too, as far as the limit allows. Otherwise it would drop the last good snapshot
 //     a day after the damage. Protection follows from the state alone, without a clock.
 //   - A snapshot from before a restore does not go merely to keep spare room.
-//   - Only a person deletes a manual snapshot.
+//   - Only a person deletes a manual snapshot. That of a clean-up never yields either, but it
+//     expires by the clock (cleanup.go).
+//   - Each minute that follows changes gets a recent snapshot, for which no mount flushes
+//     (recent.go). They expire by count. An expired one stays while mounts read it, and ten minutes
+//     more; a new leader assumes that all were just read.
+//   - Recent snapshots have places and a list of their own, and count against no limit. They give
+//     way one by one while room is short, and all at once before any other snapshot goes or any
+//     program is refused (space.go).
 //   - Clients never get the last places for manual snapshots, so the operator can always take one.
 //     The state does not store who took a snapshot. The leader remembers that for the event
 //     (takers.go); if the leader changes before the event is recorded, the event names nobody.
@@ -30,5 +37,6 @@
 // Start launches one goroutine, which follows the schedule and frees dropped snapshots until the
 // term ends. All requests run in their callers' goroutines, and the log orders their commands. The
 // one lock makes the requests for snapshots take turns, so that their limits are exact.
-// Only these requests and ListManual wait for it, and none holds it while mounts flush.
+// These requests, ListManual and the taking of recent snapshots wait for it, and none holds it while
+// mounts flush.
 package snapshots

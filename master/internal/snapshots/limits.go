@@ -38,6 +38,8 @@ var (
 		further: manualLimit.further, allFurther: manualLimit.allFurther}
 	temporaryLimit = limit{kind: "temporary snapshots", counts: (*state.Snapshot).IsTemporary,
 		first: maxTemporary, further: 16, allFurther: state.MaxFurtherSnapshots / 5}
+	cleanUpLimit = limit{kind: "snapshots of clean-ups", counts: func(s *state.Snapshot) bool { return s.CleanUp },
+		first: state.MaxCleanUps / 5, further: state.MaxCleanUps / 10, allFurther: state.MaxCleanUps * 4 / 5}
 )
 
 // check returns an error of Kind Limit unless there is room for another snapshot with a scope.
@@ -64,8 +66,8 @@ func (l *limit) check(op string, all []state.Snapshot, scope state.Scope) *lcfs.
 }
 
 // checkBytes returns an error of Kind Limit if snapshots hold more of a further volume than its
-// limit allows. All snapshots count, because the newest one is charged with the bytes of the
-// others.
+// limit allows. All but the recent snapshots count, because the newest one is charged with the
+// bytes of the others.
 func (m *Manager) checkBytes(op string, scope state.Scope) (err error) {
 	m.Term.View(func(v *state.View) {
 		row, further := v.Volume(scope.Owner())

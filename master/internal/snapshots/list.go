@@ -26,6 +26,10 @@ func List(masters viewer, scope state.Scope) *wire.Snapshots {
 			case !s.Scope.Includes(scope.Owner()):
 				s.Name = v.QualifiedName(s)
 				r.Further = append(r.Further, snapshotToWire(s))
+			case s.Recent:
+				r.Recent = append(r.Recent, snapshotToWire(s))
+			case s.CleanUp:
+				r.CleanUps = append(r.CleanUps, snapshotToWire(s))
 			case s.IsTemporary():
 				r.Temporary = append(r.Temporary, snapshotToWire(s))
 			default:
@@ -34,8 +38,17 @@ func List(masters viewer, scope state.Scope) *wire.Snapshots {
 				r.Snapshots = append(r.Snapshots, listed)
 			}
 		}
+		markExpired(r.Recent, selectRecent(v.Snapshots()), v.RecentToKeep())
 	})
 	return r
+}
+
+// markExpired marks the listed snapshots that are not among the last keep of all recent ones.
+func markExpired(listed []*wire.Snapshot, recent []state.Snapshot, keep int) {
+	kept := recent[max(0, len(recent)-keep):]
+	for _, s := range listed {
+		s.Expired = len(kept) == 0 || s.Number < kept[0].Number
+	}
 }
 
 // ListFor is List for a mount, which learns only of its own session's temporary snapshots.
@@ -60,6 +73,10 @@ func carryNegativeSizes(all []state.Snapshot, volume lcfs.VolumeNumber) {
 }
 
 func snapshotToWire(s state.Snapshot) *wire.Snapshot {
-	return &wire.Snapshot{Number: s.Number, Name: s.Name, Taken: s.Taken, Scheduled: s.Scheduled,
+	listed := &wire.Snapshot{Number: s.Number, Name: s.Name, Taken: s.Taken, Scheduled: s.Scheduled,
 		Bytes: max(0, s.Bytes)}
+	if s.CleanUp {
+		listed.Expires = expiryOf(s).UnixNano()
+	}
+	return listed
 }

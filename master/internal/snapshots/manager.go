@@ -1,7 +1,9 @@
 package snapshots
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -22,6 +24,10 @@ type Config struct {
 	Term   *term.Term
 	Mounts Mounts
 	Room   Room
+	// IsMasterCrowded reports whether the masters' disks have little room for further rows.
+	IsMasterCrowded func() bool
+	// Minute is the time between two recent snapshots; 0 = a minute.
+	Minute time.Duration
 }
 
 // Mounts is the interface to the mounts, which hold changes that the masters do not have yet.
@@ -38,7 +44,7 @@ type Manager struct {
 	began time.Time
 	wake  chan struct{} // signals that a snapshot was dropped
 
-	requests wait.Mutex // held while a request counts and takes snapshots, or drops a temporary one
+	requests wait.Mutex // held to count and take snapshots, or to drop a temporary one or the recent ones
 
 	takers map[uint64]string // who has taken the manual snapshots of this term; guarded by requests
 
@@ -46,17 +52,26 @@ type Manager struct {
 	freed   atomic.Int64            // when a dropped snapshot was last freed, as time since began
 	yielded atomic.Pointer[Yielded] // nil until a snapshot is dropped early
 
+	reads   readTimes
+	crowded atomic.Bool // the recent snapshots give way, as room is short
+	pressed atomic.Bool // a volume has been refused for its share since the last check
+
 	// Only the goroutine of Start uses these.
-	taken time.Time // time of the last scheduled snapshot, which may be gone
-	first time.Time // earliest time of the very first snapshot
-	later time.Time // the schedule pauses until then
-	short time.Time // when space ran low, or a snapshot was last dropped for space; zero if space suffices
+	minute  time.Time // the last minute that has got its recent snapshot, or needs none
+	filled  time.Time // when a volume without snapshots was first seen with files
+	thinned time.Time // when a recent snapshot has last given way
+	taken   time.Time // time of the last scheduled snapshot, which may be gone
+	first   time.Time // earliest time of the very first snapshot
+	later   time.Time // the schedule pauses until then
+	short   time.Time // when space ran low, or a snapshot was last dropped for space; zero if space suffices
 }
 
 // New returns a Manager that is not started yet.
 func New(c Config) *Manager {
-	return &Manager{Config: c, log: c.Term.Log, began: time.Now(), wake: make(chan struct{}, 1),
-		takers: map[uint64]string{}}
+	c.Minute = cmp.Or(c.Minute, time.Minute)
+	now := time.Now()
+	return &Manager{Config: c, log: c.Term.Log, began: now, wake: make(chan struct{}, 1),
+		takers: map[uint64]string{}, reads: readTimes{began: now, last: map[uint64]time.Time{}}}
 }
 
 // Start follows the schedule and frees dropped snapshots until the term ends.
@@ -66,15 +81,16 @@ func (m *Manager) Start() {
 		m.first = m.Term.Began.Add(firstAfterSoon)
 	}
 	m.Term.Go(func() {
-		for pause, looked := lookEvery, (time.Time{}); ; {
+		for pause, looked := lookEvery, time.Now(); ; {
 			select {
 			case <-m.Term.Done():
 				return
 			case <-m.wake:
-			case <-time.After(pause):
+			case <-time.After(min(pause, time.Until(looked.Truncate(m.Minute).Add(m.Minute)))):
 			}
 			pause = lookEvery
-			if now := time.Now(); now.Sub(looked) >= lookEvery {
+			now := time.Now()
+			if now.Sub(looked) >= lookEvery || !now.Truncate(m.Minute).Equal(looked.Truncate(m.Minute)) {
 				looked = now
 				m.makeRoomAndFollowSchedule(now)
 			}
@@ -91,15 +107,20 @@ func (m *Manager) makeRoomAndFollowSchedule(now time.Time) {
 	if err := m.dropAbandoned(now); err != nil && !m.Term.Over() {
 		m.log.Warn("an abandoned temporary snapshot stays", "err", err)
 	}
+	if err := m.dropExpiredCleanUps(now); err != nil && !m.Term.Over() {
+		m.log.Warn("the expired snapshot of a clean-up stays", "err", err)
+	}
 	if err := m.makeRoom(now); err != nil && !m.Term.Over() {
 		m.log.Warn("no snapshot goes to make room", "err", err)
 	}
 	if now.Before(m.later) {
 		return
 	}
-	if err := m.followSchedule(now); err != nil && !m.Term.Over() {
+	// The scheduled snapshot comes first, so that 14:00 means that one.
+	err := errors.Join(m.followSchedule(now), m.followRecent(now))
+	if err != nil && !m.Term.Over() {
 		m.log.Warn("the schedule of snapshots is not kept", "err", err)
-		m.later = now.Add(againAfter)
+		m.later = now.Add(min(againAfter, m.Minute))
 	}
 }
 
@@ -145,7 +166,7 @@ func (m *Manager) dropSnapshot(s state.Snapshot) error {
 	if _, err := m.Term.Propose(&state.DropSnapshot{Number: s.Number}); err != nil {
 		return err
 	}
-	m.log.Info("snapshot dropped", "name", m.qualifiedName(s), "by_itself", s.Scheduled)
+	m.logChange("snapshot dropped", s)
 	wait.Wake(m.wake)
 	return nil
 }
@@ -164,6 +185,7 @@ func (m *Manager) freeOneStep() time.Duration {
 			return 0 // the next round tries again
 		}
 		if !r.More {
+			m.reads.forget(s.Number)
 			m.freed.Store(int64(time.Since(m.began)))
 			m.Term.Wake() // chunks may be empty now
 		}

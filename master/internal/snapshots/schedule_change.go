@@ -17,6 +17,7 @@ func (m *Manager) Schedule() map[string]string {
 	s, _ := m.readScheduleAndSnapshots()
 	values := formatNumbers(s)
 	values["dir"] = s.Dir
+	m.Term.View(func(v *state.View) { values["recent"] = strconv.Itoa(v.RecentToKeep()) })
 	return values
 }
 
@@ -34,11 +35,16 @@ func formatNumbers(s state.Schedule) map[string]string {
 	return map[string]string{"hourly": fmt.Sprint(s.Hourly), "daily": fmt.Sprint(s.Daily), "weekly": fmt.Sprint(s.Weekly)}
 }
 
-// SetSchedule changes the schedule. The keys hourly, daily and weekly say how many snapshots to
-// keep; dir names the directory that shows them. Kinds: Invalid, Unsupported.
+// SetSchedule changes the schedule. The keys recent, hourly, daily and weekly say how many
+// snapshots to keep; dir names the directory that shows them. After recent=0, no recent snapshot can
+// be read. Kinds: Invalid, Unsupported.
 func (m *Manager) SetSchedule(values map[string]string) error {
 	old, _ := m.readScheduleAndSnapshots()
 	s, err := parseSchedule(old, values)
+	if err != nil {
+		return err
+	}
+	recent, err := parseRecent(values)
 	if err != nil {
 		return err
 	}
@@ -52,12 +58,33 @@ func (m *Manager) SetSchedule(values map[string]string) error {
 	case old.IsOff() && !s.IsOff():
 		commands = append(commands, state.SetScheduleBeforeOff(old))
 	}
+	if recent != nil {
+		commands = append(commands, state.SetRecent(*recent))
+	}
+	m.requests.Lock()
+	defer m.requests.Unlock()
 	for _, c := range commands {
 		if _, err := m.Term.Propose(c); err != nil {
 			return err
 		}
 	}
-	return nil
+	if recent != nil && *recent == 0 {
+		_, err = m.dropAllRecent()
+	}
+	return err
+}
+
+// parseRecent returns the value of the key recent, or nil.
+func parseRecent(values map[string]string) (*int, error) {
+	text, given := values["recent"]
+	if !given {
+		return nil, nil
+	}
+	count, err := strconv.Atoi(text)
+	if err != nil || count < 0 || count > maxRecent {
+		return nil, lcfs.Errorf("change schedule", lcfs.Invalid, "recent=%s is no number from 0 to %d", text, maxRecent)
+	}
+	return &count, nil
 }
 
 // parseSchedule returns s with new values.
@@ -71,8 +98,11 @@ func parseSchedule(s state.Schedule, values map[string]string) (state.Schedule, 
 				return s, lcfs.Errorf(op, lcfs.Invalid, "%s=%s is no number of snapshots", key, value)
 			}
 			*n = uint32(v)
+		} else if key == "recent" { // see parseRecent
+			continue
 		} else if key != "dir" {
-			return s, lcfs.Errorf(op, lcfs.Invalid, "there is no %q: there are hourly, daily, weekly and dir", key)
+			return s, lcfs.Errorf(op, lcfs.Invalid, "there is no %q: there are recent, hourly, daily, weekly and dir",
+				key)
 		} else if err := checkName(value); err != nil {
 			return s, err
 		} else {
@@ -99,5 +129,14 @@ func (m *Manager) CountDoomed(change *wire.RetentionChange) *uint32 {
 	if err != nil {
 		return nil
 	}
-	return new(uint32(len(listDoomed(s, protect, selectScheduled(all), time.Local))))
+	doomed := len(listDoomed(s, protect, selectScheduled(all), time.Local))
+	keep, err := parseRecent(change.Schedule)
+	if err != nil {
+		return nil
+	}
+	if keep != nil {
+		w := m.readRecentWish()
+		doomed += max(0, min(len(w.recent), w.keep)-*keep)
+	}
+	return new(uint32(doomed))
 }

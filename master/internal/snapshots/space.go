@@ -27,6 +27,8 @@ const (
 type Room interface {
 	// LowOnSpace reports whether the chunkservers are nearly full.
 	LowOnSpace() bool
+	// IsCrowded is LowOnSpace with a wider margin.
+	IsCrowded() bool
 	// Erasing reports whether chunkservers still have replicas to erase.
 	Erasing() bool
 	// Refilling reports whether lost chunks are coming back, or wait for that. They take more room
@@ -55,12 +57,24 @@ func (m *Manager) Yielded() Yielded {
 // snapshots to be dropped early, and reports whether space may become free soon.
 func (m *Manager) Yield() bool {
 	_, all := m.readScheduleAndSnapshots()
-	if !m.wouldDroppingFreeEnough(all) && m.sinceFreed() > tellEvery {
+	if !hasRecent(all) && !m.wouldDroppingFreeEnough(all) && m.sinceFreed() > tellEvery {
 		return false
 	}
 	m.refused.Store(true)
 	return true
 }
+
+// YieldRecent is Yield for a volume that has used up its share. Only the recent snapshots go.
+func (m *Manager) YieldRecent() bool {
+	_, all := m.readScheduleAndSnapshots()
+	if hasRecent(all) {
+		m.pressed.Store(true)
+	}
+	return hasRecent(all)
+}
+
+// IsCrowded reports whether the recent snapshots give way, as room is short.
+func (m *Manager) IsCrowded() bool { return m.crowded.Load() }
 
 // sinceFreed returns the time since a snapshot was last freed, at most since the Manager was
 // created.
@@ -69,7 +83,7 @@ func (m *Manager) sinceFreed() time.Duration {
 }
 
 // wouldDroppingFreeEnough reports whether enough space becomes free when all snapshots go that
-// are neither manual nor protected, or are already dropped. Bytes are charged to the newest
+// may yield and are not protected, or are already dropped. Bytes are charged to the newest
 // snapshot that holds them, so bytes charged to the other snapshots stay.
 func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
 	bytes, some, protected := int64(0), false, m.listProtected()
@@ -77,7 +91,8 @@ func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
 		bytes = m.Room.Pinned()
 	}
 	for _, s := range all {
-		if !s.IsManual() && !isAmong(s, protected) || s.Going {
+		yields := s.MayYield() && !isAmong(s, protected)
+		if yields || s.Going {
 			bytes, some = bytes+s.Bytes, true
 		}
 	}
@@ -103,39 +118,80 @@ func (m *Manager) CountYielding() (n, restored int) {
 	return n, restored
 }
 
-// makeRoom drops the oldest temporary snapshot, or else the oldest scheduled one, if space is low
-// and none is about to become free anyway. That includes the masters' own disks, where the names
-// that only snapshots hold take space. Protected snapshots stay. A restored snapshot goes only if a
-// program or a master finds no room: it may be the reason for the restore.
+// makeRoom drops snapshots if space is low: all recent ones at once, and then one other at a time.
+// That includes the masters' own disks, where the names that only snapshots hold take space.
 func (m *Manager) makeRoom(now time.Time) error {
-	refused, full := m.refused.Swap(false), m.Term.State.IsFull()
-	if !refused && !full && (!m.Room.LowOnSpace() || m.Room.Refilling()) {
+	refused, full, pressed := m.refused.Swap(false), m.Term.State.IsFull(), m.pressed.Swap(false)
+	isUrgent := refused || full
+	isLow := m.Room.LowOnSpace() && !m.Room.Refilling()
+	if !isUrgent && !isLow && !pressed {
 		m.short = time.Time{}
-		return nil
+		return m.thinRecent(now)
 	}
-	if m.short.IsZero() {
+	m.crowded.Store(true)
+	m.thinned = now
+	found, err := m.dropAllRecent()
+	if found || m.short.IsZero() { // their room must arrive before another snapshot goes
 		m.short = now
 	}
+	isNeeded := isUrgent || isLow
+	if found || !isNeeded {
+		return err
+	}
 	_, all := m.readScheduleAndSnapshots()
-	if waited := now.Sub(m.short); !(full && waited >= fullFor) &&
-		(!m.wouldDroppingFreeEnough(all) || m.sinceFreed() < tellEvery || m.Room.Erasing() && waited < eraseFor) {
+	isLongFull := full && now.Sub(m.short) >= fullFor
+	isWorthwhile := m.wouldDroppingFreeEnough(all) && !m.isRoomComing(now.Sub(m.short))
+	if !isLongFull && !isWorthwhile {
+		return nil
+	}
+	return m.dropOldest(all, isUrgent, now)
+}
+
+// isRoomComing reports whether the room of the last dropped snapshot may be yet to arrive.
+func (m *Manager) isRoomComing(waited time.Duration) bool {
+	isErasing := waited < eraseFor && m.Room.Erasing()
+	return m.sinceFreed() < tellEvery || isErasing
+}
+
+// thinRecent drops the oldest recent snapshot while room is short. That begins well before
+// LowOnSpace, so that programs need not wait. A few bytes may stay until then.
+func (m *Manager) thinRecent(now time.Time) error {
+	_, all := m.readScheduleAndSnapshots()
+	var bytes int64
+	isFreeing := false
+	for _, s := range all {
+		if s.Recent {
+			bytes, isFreeing = bytes+s.Bytes, isFreeing || s.Going
+		}
+	}
+	costsRoom := bytes >= worthwhile && m.Room.IsCrowded() && !m.Room.Refilling()
+	isCrowded := costsRoom || m.IsMasterCrowded()
+	m.crowded.Store(isCrowded)
+	recent := selectRecent(all)
+	if !isCrowded || len(recent) == 0 {
+		return nil
+	}
+	if isFreeing || m.isRoomComing(now.Sub(m.thinned)) {
+		return nil
+	}
+	m.thinned = now
+	return m.dropSnapshot(recent[0])
+}
+
+// dropOldest drops the oldest temporary snapshot, or else the oldest scheduled one, unless one is
+// being freed. Protected snapshots stay. A restored snapshot goes only if a program or a master
+// finds no room: it may be the reason for the restore.
+func (m *Manager) dropOldest(all []state.Snapshot, isUrgent bool, now time.Time) error {
+	if slices.ContainsFunc(all, func(s state.Snapshot) bool { return s.Going }) {
 		return nil
 	}
 	protected := m.listProtected()
-	all = slices.DeleteFunc(all, func(s state.Snapshot) bool { return isAmong(s, protected) })
-	var oldest *state.Snapshot
-	for i := range all {
-		if all[i].Going {
-			return nil
-		}
-		if !all[i].IsManual() && (oldest == nil || all[i].IsTemporary() && !oldest.IsTemporary()) {
-			oldest = &all[i]
-		}
-	}
-	if oldest == nil {
+	all = slices.DeleteFunc(all, func(s state.Snapshot) bool { return !s.MayYield() || isAmong(s, protected) })
+	if len(all) == 0 {
 		return nil
 	}
-	if !refused && !full && oldest.Scheduled && oldest.Predates(m.Term.Cluster().Incarnation) {
+	oldest := all[max(0, slices.IndexFunc(all, func(s state.Snapshot) bool { return s.IsTemporary() }))]
+	if !isUrgent && oldest.Scheduled && oldest.Predates(m.Term.Cluster().Incarnation) {
 		m.short = time.Time{} // so that a refusal waits for erasures first
 		return nil
 	}
@@ -144,5 +200,5 @@ func (m *Manager) makeRoom(now time.Time) error {
 	if oldest.Scheduled {
 		m.yielded.Store(&Yielded{m.Yielded().Count + 1, now})
 	}
-	return m.dropSnapshot(*oldest)
+	return m.dropSnapshot(oldest)
 }

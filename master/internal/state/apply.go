@@ -95,7 +95,11 @@ func (t *tx) applyCommand(cmd Command) *Result {
 	case *NameMachine:
 		return t.nameMachine(k)
 	case *TakeSnapshot:
-		return t.takeSnapshot(k)
+		return t.takeSnapshot(Snapshot{Name: k.Name, Scheduled: k.Scheduled, Scope: k.Scope})
+	case *TakeRecent:
+		return t.takeSnapshot(Snapshot{Name: k.Name, Recent: true})
+	case *TakeCleanUp:
+		return t.takeSnapshot(Snapshot{Name: k.Name, CleanUp: true, Scope: k.Scope})
 	case *DropSnapshot:
 		return t.dropSnapshot(k)
 	case *FreeSnapshot:

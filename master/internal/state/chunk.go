@@ -20,7 +20,7 @@ type chunkSet struct {
 	cuts   map[removedExtent]bool              // by the current commit; see markMovedChunks
 	fresh  bool                                // the command creates the inode of the next extents
 	lives  map[lcfs.ServerID]*ServerTransition // cache of alive
-	kept   map[lcfs.VolumeNumber]int64         // the current command's changes of totals.Kept
+	kept   map[keptOrigin]int64                // the current command's changes of totals.Kept
 }
 
 // withIncarnation joins the incarnation and a counter to a chunk id or an epoch.
@@ -236,7 +236,7 @@ func (cs *chunkSet) addToTotals(c *Chunk, by int64) {
 	n.Redo += by * c.redoBytes()
 	if bytes := by * c.snapshotOnlyBytes(); bytes != 0 {
 		cs.m.totals.Kept += bytes
-		cs.kept[c.Volume] += bytes
+		cs.kept[c.keptOrigin()] += bytes
 	}
 }
 

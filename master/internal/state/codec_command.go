@@ -93,6 +93,8 @@ var commands = [...]func() Command{
 	kindNameMachine:         emptyCommand[NameMachine],
 
 	kindRequireClusterVersion: emptyCommand[RequireClusterVersion],
+	kindTakeRecent:            emptyCommand[TakeRecent],
+	kindTakeCleanUp:           emptyCommand[TakeCleanUp],
 }
 
 func emptyCommand[T any, P interface {
@@ -182,6 +184,8 @@ func (*Sweep) kind() kind               { return kindSweep }
 func (*FreeOrphans) kind() kind         { return kindFreeOrphans }
 
 func (*RequireClusterVersion) kind() kind { return kindRequireClusterVersion }
+func (*TakeRecent) kind() kind            { return kindTakeRecent }
+func (*TakeCleanUp) kind() kind           { return kindTakeCleanUp }
 
 func (k *Enrol) fields(c *codec) {
 	c.arrayField(k.Token[:])
@@ -297,6 +301,13 @@ func (k *PutSecrets) fields(c *codec) { c.bytesField(&k.Secrets) }
 func (k *TakeSnapshot) fields(c *codec) {
 	stringField(c, &k.Name)
 	c.boolField(&k.Scheduled)
+	scopeField(c, &k.Scope)
+}
+
+func (k *TakeRecent) fields(c *codec) { stringField(c, &k.Name) }
+
+func (k *TakeCleanUp) fields(c *codec) {
+	stringField(c, &k.Name)
 	scopeField(c, &k.Scope)
 }
 

@@ -70,6 +70,8 @@ const (
 	kindFreeVolume
 	kindNameMachine
 	kindRequireClusterVersion
+	kindTakeRecent
+	kindTakeCleanUp
 )
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster
@@ -277,6 +279,15 @@ type TakeSnapshot struct {
 	Name      string
 	Scheduled bool
 	Scope     Scope // see View.KnowsScopes
+}
+
+// TakeRecent is TakeSnapshot for a recent snapshot, which includes all volumes.
+type TakeRecent struct{ Name string }
+
+// TakeCleanUp is TakeSnapshot for the snapshot of a clean-up.
+type TakeCleanUp struct {
+	Name  string
+	Scope Scope
 }
 
 // DropSnapshot makes a snapshot unreadable; FreeSnapshot then frees it. DropSnapshot also succeeds

@@ -114,7 +114,7 @@ func (v *interval) extendRow(s EditSubject, added *EditRow) {
 // finds no room.
 func (v *interval) admitRow(s EditSubject, row *EditRow, keySize int) []byte {
 	row.transient = row.removed && !v.beganWith(s, row)
-	if row.transient && len(row.Edits) == 0 {
+	if row.transient && (len(row.Edits) == 0 || v.isCreatorsOwn(row)) {
 		return gone
 	}
 	v.h.buf = encodeRecord(v.h.buf[:0], row)
@@ -132,6 +132,28 @@ func (v *interval) admitRow(s EditSubject, row *EditRow, keySize int) []byte {
 		v.totals.countForgotten(0, 1)
 	}
 	return gone
+}
+
+// isCreatorsOwn reports whether a transient row is only about files that would have stayed private
+// without the dropped snapshots. Recent snapshots would otherwise fill the interval with the rows of
+// all files that have lived for a minute. A directory's row stays: it may lead to the work of others.
+func (v *interval) isCreatorsOwn(row *EditRow) bool {
+	mayLackRows := v.totals.Transient >= v.limits.Transient || len(v.totals.Forgotten) > 0
+	if !v.h.m.totals.recent || len(v.dropped) == 0 || mayLackRows {
+		return false
+	}
+	return !slices.ContainsFunc(row.Edits, func(e Edit) bool {
+		isOwnFile := !e.IsDir && e.Machine == v.h.creatorOf(e.Ino)
+		return !isOwnFile || v.isInSnapshots(e.Ino) || v.hasForeignEdit(e.Ino, e.Machine)
+	})
+}
+
+// hasForeignEdit reports whether another machine than m has changed an inode in the interval.
+func (v *interval) hasForeignEdit(ino lcfs.Ino, m MachineID) bool {
+	return slices.ContainsFunc(append([]uint64{v.base}, v.dropped...), func(snapshot uint64) bool {
+		row, _ := readRow(&v.h.reader, EditSubject{Ino: ino}.key(v.volume, snapshot), parseRecord[EditRow])
+		return slices.ContainsFunc(row.Edits, func(e Edit) bool { return e.Machine != m })
+	})
 }
 
 // beganWith reports whether a snapshot has the subject. It cannot look a name up, because the

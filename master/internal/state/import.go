@@ -235,14 +235,14 @@ func (m *Machine) FinishSweeps(ctx context.Context) error {
 	return nil
 }
 
-// FreezeSnapshots turns the schedule off, and makes the scheduled snapshots manual ones, which the
-// leader keeps even on full disks. Like Load, FreezeSnapshots bypasses the log.
+// FreezeSnapshots turns the schedule off, and makes the scheduled snapshots and those of clean-ups
+// manual ones, which the leader keeps even on full disks. Like Load, FreezeSnapshots bypasses the log.
 func (m *Machine) FreezeSnapshots() {
 	m.Load(time.Now().UnixNano(), func(l *Loader) {
 		v := &View{&l.t.reader}
 		l.Do(&SetSchedule{Schedule: Schedule{Dir: v.Schedule().Dir}})
 		for _, s := range v.Snapshots() {
-			s.Scheduled = false
+			s.Scheduled, s.CleanUp = false, false
 			l.t.putSnapshot(&s)
 		}
 	})

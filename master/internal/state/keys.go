@@ -49,7 +49,7 @@ const (
 	tOmission table = 'X' // snapshot, project → omission
 	tPortion  table = 'Z' // snapshot, further volume → number: its part of the snapshot's Bytes
 	tFormer   table = 'Q' // volume, inode → former; only in the keys of tOldRow and tNotes
-	tSchedule table = 'H' // → Schedule; no row: DefaultSchedule
+	tSchedule table = 'H' // → Schedule; no row: see reader.schedule
 
 	// Edits: see edit.go. All letters are taken.
 	tEdits      table = '1' // volume, snapshot, inode, sealed name or nothing → EditRow

@@ -35,6 +35,7 @@ type totals struct {
 	// From format editsFormat on.
 	EditsFrom uint64 // snapshots from this number on have edits; 0 before WithEdits
 	touches   bool   // the cluster has WithTouches
+	recent    bool   // the cluster has WithRecent
 }
 
 // StateChecksum is the sum over all changes of rows up to a log entry. The state stores one every
@@ -93,10 +94,11 @@ const (
 
 // editsFormat wraps a row of another format: this byte and EditsFrom come first. Each of the other
 // formats switches on the work of all before it, and most clusters with edits have no volumes.
-// touchesFormat does the same from WithTouches on.
+// touchesFormat and recentFormat do the same from WithTouches and WithRecent on.
 const (
 	editsFormat   = 10
 	touchesFormat = 11
+	recentFormat  = 12
 )
 
 func (s *totals) encode() []byte {
@@ -108,12 +110,25 @@ func (s *totals) encode() []byte {
 	if s.touches {
 		b[0] = touchesFormat
 	}
+	if s.recent {
+		b[0] = recentFormat
+	}
 	return b
 }
 
+// isWrapped reports whether the row tTotals has editsFormat, or a later format that this master
+// knows.
+func isWrapped(b []byte) bool {
+	if len(b) <= 1+8 || b[0] < editsFormat || b[0] > recentFormat {
+		return false
+	}
+	return b[0] == editsFormat || be.Uint64(b[1:]) != 0
+}
+
 func parseTotals(b []byte) (s totals, err error) {
-	if len(b) > 1+8 && (b[0] == editsFormat || b[0] == touchesFormat && be.Uint64(b[1:]) != 0) {
-		s.EditsFrom, s.touches, b = be.Uint64(b[1:]), b[0] == touchesFormat, b[1+8:]
+	if isWrapped(b) {
+		s.touches, s.recent = b[0] >= touchesFormat, b[0] >= recentFormat
+		s.EditsFrom, b = be.Uint64(b[1:]), b[1+8:]
 	}
 	if len(b) > 0 && b[0] > version && b[0] <= volumeFormat {
 		s.format = b[0]

@@ -115,6 +115,23 @@ func (v *View) RefuseSuspended(op string, kind lcfs.Kind, n lcfs.VolumeNumber) e
 		WithRemedy("try again after the operator has run 'lcfs volume set %s --resume'", row.Name)
 }
 
+// DefaultRecent is the number of recent snapshots that a cluster keeps until SetRecent changes it.
+const DefaultRecent = 60
+
+const recentOption = "recent-snapshots"
+
+// SetRecent returns the command that stores the number of recent snapshots to keep.
+func SetRecent(count int) Command { return &SetOption{Name: recentOption, Value: strconv.Itoa(count)} }
+
+// RecentToKeep returns that number.
+func (v *View) RecentToKeep() int {
+	count, err := strconv.Atoi(v.Option(recentOption))
+	if err != nil || count < 0 {
+		return DefaultRecent
+	}
+	return count
+}
+
 // scheduleBeforeOff names the option with the numbers of a schedule that is off.
 const scheduleBeforeOff = "schedule-before-off"
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -12,6 +13,9 @@ const (
 	MaxSnapshots = 500
 	// MaxFurtherSnapshots is the greatest number of all other snapshots.
 	MaxFurtherSnapshots = 1000
+	// MaxRecent and MaxCleanUps are the places of these two kinds, beside those above.
+	MaxRecent   = 150
+	MaxCleanUps = 1250
 	// SnapshotSlots is the number of snapshots that a mount can tell apart. No two existing
 	// snapshots have the same Number modulo SnapshotSlots.
 	SnapshotSlots = 65533
@@ -30,6 +34,8 @@ type Snapshot struct {
 	Name      string
 	Taken     int64
 	Scheduled bool  // the schedule took it and will drop it
+	Recent    bool  // it is one of the last minutes with changes
+	CleanUp   bool  // a clean-up took it, and it expires
 	Going     bool  // it is dropped, and its rows are being freed
 	Bytes     int64 // bytes in chunks that it keeps and no older snapshot does
 	Scope     Scope
@@ -45,7 +51,28 @@ const TemporaryPrefix = "-"
 func (s *Snapshot) IsTemporary() bool { return strings.HasPrefix(s.Name, TemporaryPrefix) }
 
 // IsManual reports whether a person took the snapshot, so that only a person may drop it.
-func (s *Snapshot) IsManual() bool { return !s.Scheduled && !s.IsTemporary() }
+func (s *Snapshot) IsManual() bool { return !s.MayYield() && !s.CleanUp }
+
+// MayYield reports whether the snapshot is of a kind that the leader drops if disks run full.
+func (s *Snapshot) MayYield() bool { return s.Scheduled || s.Recent || s.IsTemporary() }
+
+// A pool has the places for some kinds of snapshots, so that no other kind can use them up.
+type pool struct {
+	name   string
+	places int
+}
+
+func (s *Snapshot) pool() pool {
+	switch {
+	case s.Recent:
+		return pool{"recent", MaxRecent}
+	case s.CleanUp:
+		return pool{"clean-up", MaxCleanUps}
+	case s.Scope.IsFurther():
+		return pool{"further", MaxFurtherSnapshots}
+	}
+	return pool{"first", MaxSnapshots}
+}
 
 // Predates reports whether an earlier incarnation took the snapshot, as one before a restore.
 func (s *Snapshot) Predates(incarnation uint16) bool { return s.Number < uint64(incarnation)*numbers }
@@ -54,10 +81,25 @@ func (s *Snapshot) fields(c *codec) {
 	u64Field(c, &s.Number)
 	stringField(c, &s.Name)
 	u64Field(c, &s.Taken)
-	c.boolField(&s.Scheduled)
+	takerField(c, s)
 	c.boolField(&s.Going)
 	u64Field(c, &s.Bytes)
 	scopeOrAliasesField(c, s)
+}
+
+// takerField writes or reads the byte that says what has taken a snapshot: 0 for a request, or else
+// the place of its flag.
+func takerField(c *codec, s *Snapshot) {
+	flags := []*bool{&s.Scheduled, &s.Recent, &s.CleanUp}
+	taker := uint8(1 + slices.IndexFunc(flags, func(flag *bool) bool { return *flag }))
+	u8Field(c, &taker)
+	switch {
+	case !c.reading || taker == 0:
+	case int(taker) > len(flags):
+		c.in.Fail()
+	default:
+		*flags[taker-1] = true
+	}
 }
 
 // Schedule says for how many hours, days and weeks the leader keeps a scheduled snapshot each. If
@@ -67,8 +109,12 @@ type Schedule struct {
 	Dir                   string // name of the directory that shows the snapshots in every directory
 }
 
-// DefaultSchedule applies until SetSchedule replaces it.
-var DefaultSchedule = Schedule{Hourly: 24, Daily: 7, Weekly: 4, Dir: ".snapshots"}
+var (
+	// DefaultSchedule is the schedule of a new cluster. It always reaches back 28 days.
+	DefaultSchedule = Schedule{Hourly: 24, Daily: 7, Weekly: 6, Dir: ".snapshots"}
+	// releasedSchedule is that of a cluster from before WithRecent, until SetSchedule replaces it.
+	releasedSchedule = Schedule{Hourly: 24, Daily: 7, Weekly: 4, Dir: ".snapshots"}
+)
 
 // IsOff reports whether the schedule takes and drops no snapshot.
 func (s Schedule) IsOff() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 }
@@ -84,7 +130,10 @@ func (r *reader) schedule() Schedule {
 	if s, ok := readRow(r, tableKey(tSchedule), parseRecord[Schedule]); ok {
 		return s
 	}
-	return DefaultSchedule
+	if r.clusterVersion() < WithSnapshots {
+		return DefaultSchedule
+	}
+	return releasedSchedule
 }
 
 // snapshots returns all snapshots, oldest first, including dropped ones.
@@ -96,20 +145,18 @@ func (r *reader) snapshot(n uint64) (Snapshot, bool) {
 	return readRow(r, idKey(tSnapshot, n), parseRecord[Snapshot])
 }
 
-func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
+// takeSnapshot completes and stores k, which has its name, its kind and its scope.
+func (t *tx) takeSnapshot(k Snapshot) *Result {
 	if !isValidSnapshotName(k.Name) {
 		return refuseCommand(lcfs.Invalid, "not a name for a snapshot")
 	}
 	if !t.hasVolume(k.Scope.volume) {
 		return refuseCommand(lcfs.NotFound, noVolume)
 	}
-	room := MaxSnapshots
-	if k.Scope.IsFurther() {
-		room = MaxFurtherSnapshots
-	}
+	room := k.pool().places
 	there, slots, named := t.snapshots(), map[uint64]bool{}, false
 	for _, s := range there {
-		if s.Scope.IsFurther() == k.Scope.IsFurther() {
+		if s.pool() == k.pool() {
 			room--
 		}
 		if s.nameIn(k.Scope.volume) == k.Name && !s.Going {
@@ -129,16 +176,23 @@ func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
 	for totals.Snapshots++; slots[totals.Snapshots%SnapshotSlots]; totals.Snapshots++ {
 	}
 	totals.format, totals.Latest = max(totals.format, snapshotFormat), totals.Snapshots
-	taken := &Snapshot{Number: totals.Latest, Name: k.Name, Taken: t.now, Scheduled: k.Scheduled, Scope: k.Scope}
+	k.Number, k.Taken = totals.Latest, t.now
 	if k.Scope == AllVolumes {
-		taken.aliases = chooseAliases(k.Name, there)
+		k.aliases = chooseAliases(k.Name, there)
 	}
-	t.putSnapshot(taken)
+	t.putSnapshot(&k)
 	t.omitProjects(totals.Latest, k.Scope)
-	if totals.touches && taken.IsTemporary() {
-		t.countHiddenGaps(taken.Number)
+	if totals.touches && k.IsTemporary() {
+		t.countHiddenGaps(k.Number)
 	}
 	return &Result{}
+}
+
+// HasChangedSince reports whether a file has changed since a snapshot, outside the projects that
+// the snapshot lacks.
+func (v *View) HasChangedSince(snapshot uint64) bool {
+	key, _ := v.r.firstRowFrom(tableKey(tOldRow), idKey(tOldRow, snapshot))
+	return key != nil
 }
 
 // isValidSnapshotName reports whether name is a valid file name.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 
@@ -21,23 +22,62 @@ func (r *reader) portion(s uint64, n lcfs.VolumeNumber) int64 {
 	return int64(bytes)
 }
 
-// chargeKeptBytes adds the command's changes of the bytes that only snapshots keep to one snapshot
-// of each volume: the one that is being freed, or else the newest. So the Bytes of all snapshots
+// keptOrigin describes the chunks of some bytes that only snapshots keep.
+type keptOrigin struct {
+	volume lcfs.VolumeNumber
+	closed int64 // when; the greatest time for an open chunk
+}
+
+func (c *Chunk) keptOrigin() keptOrigin {
+	if c.State == ChunkOpen {
+		return keptOrigin{c.Volume, math.MaxInt64}
+	}
+	return keptOrigin{c.Volume, c.Changed}
+}
+
+// chargeKeptBytes charges the command's changes of the bytes that only snapshots keep: to the
+// snapshot that is being freed, or else to the keeper of those bytes. So the Bytes of all snapshots
 // add up to totals.Kept.
 func (t *tx) chargeKeptBytes() {
 	if len(t.kept) == 0 {
 		return
 	}
-	all := t.timeline()
-	for _, n := range slices.Sorted(maps.Keys(t.kept)) {
-		switch bytes := t.kept[n]; {
-		case bytes == 0:
-		case t.freeing != 0:
-			t.addSnapshotBytes(all.nearest(t.freeing, n), n, bytes)
-		default:
-			t.addSnapshotBytes(cmp.Or(all.newestReadable(n), all.newest(n)), n, bytes)
+	type account struct {
+		volume   lcfs.VolumeNumber
+		snapshot uint64
+	}
+	all, sums := t.timeline(), map[account]int64{}
+	for origin, bytes := range t.kept {
+		if t.freeing != 0 {
+			sums[account{origin.volume, all.nearest(t.freeing, origin.volume)}] += bytes
+		} else {
+			sums[account{origin.volume, all.findKeeper(origin)}] += bytes
 		}
 	}
+	accounts := slices.SortedFunc(maps.Keys(sums), func(a, b account) int {
+		return cmp.Or(cmp.Compare(a.volume, b.volume), cmp.Compare(a.snapshot, b.snapshot))
+	})
+	for _, a := range accounts {
+		if sums[a] != 0 {
+			t.addSnapshotBytes(a.snapshot, a.volume, sums[a])
+		}
+	}
+}
+
+// findKeeper returns the snapshot that is charged with bytes which files lose now: the newest one.
+// But a recent snapshot gets no bytes that the last other one has, too, as far as the age of their
+// chunk shows that. So the Bytes of the recent snapshots are about the room that they cost.
+func (l timeline) findKeeper(o keptOrigin) uint64 {
+	for _, e := range slices.Backward(l) {
+		if e.going || e.recent || !e.scope.Includes(o.volume) {
+			continue
+		}
+		if o.closed < e.taken {
+			return e.number
+		}
+		break
+	}
+	return cmp.Or(l.newestReadable(o.volume), l.newest(o.volume))
 }
 
 // addSnapshotBytes charges bytes of a volume to a snapshot, if that exists.
@@ -82,13 +122,20 @@ func (v *View) BytesInSnapshot(s Snapshot, n lcfs.VolumeNumber) int64 {
 	return s.Bytes
 }
 
-// SnapshotBytesByVolume returns the bytes of each volume that only snapshots keep.
+// SnapshotBytesByVolume returns the bytes of each volume that only snapshots keep. It leaves out
+// those of the recent snapshots, which count against no limit.
 func (v *View) SnapshotBytesByVolume() map[lcfs.VolumeNumber]int64 {
-	kept := map[lcfs.VolumeNumber]int64{lcfs.FirstVolume: v.r.m.totals.Kept}
-	v.r.visitPortions(tableKey(tPortion), func(n lcfs.VolumeNumber, bytes int64) {
-		kept[n] += bytes
-		kept[lcfs.FirstVolume] -= bytes
-	})
+	kept := map[lcfs.VolumeNumber]int64{}
+	for _, s := range v.r.snapshots() {
+		if s.Recent {
+			continue
+		}
+		kept[lcfs.FirstVolume] += s.Bytes
+		v.r.visitPortions(idKey(tPortion, s.Number), func(n lcfs.VolumeNumber, bytes int64) {
+			kept[n] += bytes
+			kept[lcfs.FirstVolume] -= bytes
+		})
+	}
 	return kept
 }
 

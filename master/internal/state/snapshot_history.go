@@ -17,7 +17,7 @@ type history struct {
 
 func newHistory(m *Machine) history {
 	return history{chunkSet: chunkSet{writer: writer{reader: reader{m: m}}, loaded: map[lcfs.ChunkID]*Chunk{},
-		lives: map[lcfs.ServerID]*ServerTransition{}, kept: map[lcfs.VolumeNumber]int64{}},
+		lives: map[lcfs.ServerID]*ServerTransition{}, kept: map[keptOrigin]int64{}},
 		users: map[inodePart]uint64{}}
 }
 

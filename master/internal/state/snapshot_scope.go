@@ -77,7 +77,9 @@ type timeline []timelineEntry
 type timelineEntry struct {
 	number    uint64
 	scope     Scope
+	taken     int64
 	going     bool
+	recent    bool
 	temporary bool
 }
 
@@ -86,7 +88,8 @@ func (h *history) timeline() timeline {
 	if h.m.timeline == nil {
 		h.m.timeline = timeline{}
 		for _, s := range h.snapshots() {
-			h.m.timeline = append(h.m.timeline, timelineEntry{s.Number, s.Scope, s.Going, s.IsTemporary()})
+			h.m.timeline = append(h.m.timeline, timelineEntry{number: s.Number, scope: s.Scope, taken: s.Taken,
+				going: s.Going, recent: s.Recent, temporary: s.IsTemporary()})
 		}
 	}
 	return h.m.timeline

@@ -39,9 +39,11 @@ const (
 	// WithTouches tells a new mtime from new bytes, finds those by the extents, and counts
 	// compressed extents by their stored bytes (lcfs 0.5).
 	WithTouches = ClusterVersion(kindRequireClusterVersion)
+	// WithRecent adds recent snapshots, and those of clean-ups (lcfs 0.6).
+	WithRecent = ClusterVersion(kindTakeCleanUp)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = WithTouches
+	NewestVersion = WithRecent
 )
 
 // RaiseTo returns the command that raises the cluster version.
@@ -76,9 +78,20 @@ func (t *tx) raiseClusterVersion(k *RaiseClusterVersion) *Result {
 		t.m.totals.touches = true
 		t.markOlderEdits()
 	}
+	if k.To >= WithRecent {
+		t.m.totals.recent = true
+		t.keepFirstSchedule()
+	}
 	if k.To > t.clusterVersion() {
 		t.putRecord(tableKey(tClusterVersion), k)
 		t.m.totals.format = max(t.m.totals.format, versionedFormat)
 	}
 	return &Result{}
+}
+
+// keepFirstSchedule gives a cluster that has never had a schedule the present default.
+func (t *tx) keepFirstSchedule() {
+	if t.clusterVersion() < WithSnapshots {
+		t.putRecord(tableKey(tSchedule), new(t.schedule()))
+	}
 }

@@ -27,7 +27,8 @@ func snapshotCommand() *cobra.Command {
 	cmd := cli.NewGroup("snapshot", "Take, list, compare and delete snapshots of the volume")
 	cmd.Long = `A snapshot is the read-only state of the whole volume at one moment. In every directory,
 .snapshots/NAME shows that directory as it was, to read and to copy from. By default the masters take a snapshot every
-hour, and delete old ones. A snapshot that you take stays until you delete it.`
+hour, and delete old ones. They also keep a recent snapshot of each of the last 60 minutes with changes. A snapshot
+that you take stays until you delete it.`
 	cmd.AddCommand(snapshotCreateCommand(), snapshotListCommand(), snapshotDiffCommand(), snapshotDeleteCommand(),
 		snapshotScheduleCommand())
 	return cmd
@@ -96,12 +97,18 @@ type snapshot struct {
 	Scheduled bool      `json:"scheduled"` // the schedule takes and deletes it
 	Bytes     int64     `json:"bytes"`     // deleted or overwritten between this snapshot and the next
 
-	Protected bool `json:"protected,omitempty"` // the setting protect covers it
+	Protected bool      `json:"protected,omitempty"` // the setting protect covers it
+	Recent    bool      `json:"recent,omitempty"`
+	Expires   time.Time `json:"expires,omitzero"` // of the snapshot of a clean-up
 }
 
 func snapshotOf(s *wire.Snapshot) snapshot {
-	return snapshot{Name: s.Name, Taken: time.Unix(0, s.Taken), Scheduled: s.Scheduled, Bytes: s.Bytes,
+	listed := snapshot{Name: s.Name, Taken: time.Unix(0, s.Taken), Scheduled: s.Scheduled, Bytes: s.Bytes,
 		Protected: s.Protected}
+	if s.Expires != 0 {
+		listed.Expires = time.Unix(0, s.Expires)
+	}
+	return listed
 }
 
 // fetchSnapshots asks a master for the list of snapshots and their schedule.
@@ -120,9 +127,9 @@ func snapshotListCommand() *cobra.Command {
 		Use: "list", Short: "List the snapshots, the oldest first",
 		Long: `Lists the snapshots, the oldest first, with the space that each one costs: the bytes of files that
 were deleted or overwritten between that snapshot and the next. Bytes that older snapshots also hold are freed only
-when those snapshots are deleted, too. The table ends with the temporary snapshots, from which the CSI driver copies,
-and on a master with those that members of further volumes have taken, as VOLUME/NAME. --json omits both, unless you
-add --all.`,
+when those snapshots are deleted, too. The table goes on with the snapshots of clean-ups, the temporary ones, from which
+the CSI driver copies, and on a master those that members of further volumes have taken, as VOLUME/NAME. The recent
+snapshots share its last line; --all gives each its own. --json omits all these, unless you add --all.`,
 		Example: "  lcfs snapshot list\n  lcfs snapshot list --json", Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := cli.WithPatience(cmd.Context())
@@ -137,10 +144,16 @@ add --all.`,
 			}
 			shown, list := r.Snapshots.Snapshots, []snapshot{}
 			if all || !asJSON { // scripts take the last in JSON for the newest
-				shown = slices.Concat(shown, r.Snapshots.Temporary, r.Snapshots.Further)
+				shown = slices.Concat(shown, r.Snapshots.CleanUps, r.Snapshots.Temporary, r.Snapshots.Further)
 			}
 			for _, s := range shown {
 				list = append(list, snapshotOf(s))
+			}
+			recent := listRecent(r.Snapshots.Recent)
+			if all {
+				list = append(list, recent...)
+			} else if !asJSON && len(recent) > 0 {
+				list = append(list, sumRecent(recent))
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
@@ -152,8 +165,30 @@ add --all.`,
 		},
 	}
 	declareClientFlags(cmd, a, &asJSON)
-	cmd.Flags().BoolVar(&all, "all", false, "with --json, also list temporary snapshots and those of further volumes")
+	cmd.Flags().BoolVar(&all, "all", false, "list each recent snapshot; with --json, list all kinds of snapshots")
 	return cmd
+}
+
+// listRecent leaves out the expired snapshots, and gives their bytes to the oldest other one.
+func listRecent(all []*wire.Snapshot) (list []snapshot) {
+	var bytes int64
+	for _, s := range all {
+		bytes += s.Bytes
+		if !s.Expired {
+			list = append(list, snapshot{Name: s.Name, Taken: time.Unix(0, s.Taken), Bytes: bytes, Recent: true})
+			bytes = 0
+		}
+	}
+	return list
+}
+
+// sumRecent returns one line for the recent snapshots, with the age of the oldest.
+func sumRecent(recent []snapshot) snapshot {
+	sum := snapshot{Name: fmt.Sprintf("(%d recent)", len(recent)), Taken: recent[0].Taken, Recent: true}
+	for _, s := range recent {
+		sum.Bytes += s.Bytes
+	}
+	return sum
 }
 
 func printSnapshots(w io.Writer, list []snapshot, now time.Time) error {
@@ -164,6 +199,10 @@ func printSnapshots(w io.Writer, list []snapshot, now time.Time) error {
 		switch {
 		case s.Protected:
 			stays = "protected"
+		case s.Recent:
+			stays = "one for each minute with changes"
+		case !s.Expires.IsZero():
+			stays = "expires " + s.Expires.Format("2006-01-02 15:04")
 		case s.Scheduled:
 			stays = ""
 		case strings.HasPrefix(path.Base(s.Name), "-"):
@@ -195,7 +234,10 @@ func snapshotDeleteCommand() *cobra.Command {
 		Use: "delete NAME…", Short: "Delete snapshots",
 		Long: `Deletes snapshots, scheduled or not. The present files stay as they are. Data that only these
 snapshots held cannot be brought back. Run this on a master: clients may not delete snapshots, so an intruder on a
-client cannot either. A snapshot that a member of a further volume has taken is named VOLUME/NAME.`,
+client cannot either. A snapshot that a member of a further volume has taken is named VOLUME/NAME.
+
+The recent snapshots may hold the same data. To purge a deleted secret, also run 'lcfs snapshot schedule recent=0',
+which deletes them all at once.`,
 		Example: "  lcfs snapshot delete before-the-upgrade\n  lcfs snapshot delete hr/monday\n" +
 			"  lcfs snapshot delete --all-of hr",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -233,6 +275,7 @@ client cannot either. A snapshot that a member of a further volume has taken is 
 				}
 			}
 			cli.PrintSuccess(cmd, "Deleted %s: %s.", units.Count(len(args), "snapshot"), strings.Join(args, ", "))
+			adviseOfRecent(cmd, c)
 			return nil
 		},
 	}
@@ -240,6 +283,15 @@ client cannot either. A snapshot that a member of a further volume has taken is 
 	cmd.Flags().StringVar(&volume, "all-of", "", "delete all snapshots that the members of this further `VOLUME` have taken")
 	cli.DeclareYes(cmd)
 	return cmd
+}
+
+// adviseOfRecent says that deleted data may live on in the recent snapshots.
+func adviseOfRecent(cmd *cobra.Command, c wire.AdminClient) {
+	r, _ := previewRetention(cmd, c, nil) // the deletion has succeeded anyway
+	if len(r.GetSnapshots().GetRecent()) > 0 {
+		cmd.PrintErrln("The recent snapshots may still hold deleted data. To purge it, run " +
+			"'lcfs snapshot schedule recent=0', and then the same with recent=" + r.Schedule["recent"] + ".")
+	}
 }
 
 // listSnapshotsOf returns the names of the snapshots that the members of a further volume have

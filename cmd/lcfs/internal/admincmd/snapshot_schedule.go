@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
+	"lcfs/internal/retention"
 	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -23,17 +25,20 @@ func snapshotScheduleCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "schedule [KEY=VALUE… | off | on]", Short: "Show or change the schedule of automatic snapshots",
-		Long: `Shows or changes the schedule of automatic snapshots. hourly=24 daily=7 weekly=4 takes a snapshot
-every hour, and keeps the last snapshot of each of the last 24 hours, 7 days and 4 weeks. With hourly=0 the masters
+		Long: `Shows or changes the schedule of automatic snapshots. hourly=24 daily=7 weekly=6 takes a snapshot
+every hour, and keeps the last snapshot of each of the last 24 hours, 7 days and 6 weeks. With hourly=0 the masters
 take one snapshot a day. dir is the name under which every directory shows its snapshots; mounts use a new name within
 a minute. 'off' stops the schedule; the existing snapshots stay until you delete them or the disks run full. 'on'
-starts it with its earlier numbers. A number above 0 starts it, too, with the earlier values of the others.
+starts it with its earlier numbers. One of these three above 0 starts it, too, with the earlier values of the others.
+
+recent=60 also keeps a snapshot of each of the last 60 minutes with changes; the most is 120. These go first when room
+is short, and are never 'latest'. recent=0 deletes them all at once, and takes no more.
 
 To change the schedule, run this on a master. If the change deletes snapshots, the command says how many, and asks at a
 terminal. 'lcfs set protect=7d' keeps all snapshots of 7 days, even on full disks.`,
 		Example: "  lcfs snapshot schedule\n  lcfs snapshot schedule hourly=48 daily=30\n  lcfs snapshot schedule off\n" +
-			"  lcfs snapshot schedule on",
-		Args: cli.ArgsBetween(0, 4, "KEY=VALUE, 'off' or 'on'"),
+			"  lcfs snapshot schedule on\n  lcfs snapshot schedule recent=0",
+		Args: cli.ArgsBetween(0, 5, "KEY=VALUE, 'off' or 'on'"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				if err := changeSchedule(cmd, a, args); err != nil || !asJSON {
@@ -46,19 +51,39 @@ terminal. 'lcfs set protect=7d' keeps all snapshots of 7 days, even on full disk
 			if err != nil {
 				return cli.Fail("ask for the schedule", err, "")
 			}
-			s := r.Schedule
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"hourly": json.Number(s["hourly"]),
-					"daily": json.Number(s["daily"]), "weekly": json.Number(s["weekly"]), "dir": s["dir"]})
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "hourly=%s daily=%s weekly=%s dir=%s\n", s["hourly"], s["daily"],
-				s["weekly"], cli.Escape(s["dir"]))
-			return err
+			return printSchedule(cmd, r.Schedule, asJSON)
 		},
 	}
 	declareClientFlags(cmd, a, &asJSON)
 	cli.DeclareYes(cmd)
 	return cmd
+}
+
+// printSchedule keeps the one line on stdout that scripts read, and says the rest on stderr.
+func printSchedule(cmd *cobra.Command, s map[string]string, asJSON bool) error {
+	count := func(key string) uint32 {
+		n, _ := strconv.ParseUint(s[key], 10, 32) // a leader of 0.5 has no recent snapshots
+		return uint32(n)
+	}
+	rule := retention.Rule{Hourly: count("hourly"), Daily: count("daily"), Weekly: count("weekly")}
+	reach := rule.Reach()
+	if asJSON {
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"recent": count("recent"), "hourly": rule.Hourly,
+			"daily": rule.Daily, "weekly": rule.Weekly, "dir": s["dir"], "reach_seconds": int64(reach.Seconds())})
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "hourly=%s daily=%s weekly=%s dir=%s\n", s["hourly"], s["daily"],
+		s["weekly"], cli.Escape(s["dir"]))
+	if !hasSnapshotsToKeep(s) {
+		cmd.PrintErrln("The schedule is off: the masters take no snapshots, and no recent ones.")
+		return err
+	}
+	least := units.Count(int(reach/time.Hour), "hour")
+	if reach >= 2*units.Day {
+		least = units.Count(int(reach/units.Day), "day")
+	}
+	cmd.PrintErrf("Once the schedule has run that long, it always reaches back at least %s.\n", least)
+	cmd.PrintErrf("recent=%d: so many of the last minutes with changes have a snapshot, too.\n", count("recent"))
+	return err
 }
 
 var scheduleNumbers = []string{"hourly", "daily", "weekly"}
@@ -86,7 +111,7 @@ func changeSchedule(cmd *cobra.Command, a *target.Master, args []string) error {
 	if len(args) == 0 || hasSnapshotsToKeep(values) && !hasSnapshotsToKeep(old.Schedule) {
 		if addEarlierNumbers(values, old); !hasSnapshotsToKeep(values) {
 			return &cli.Failure{What: "start the schedule", Why: "the masters do not know its earlier numbers",
-				Remedy: "give them, as in 'lcfs snapshot schedule hourly=24 daily=7 weekly=4'", Status: cli.ExitFailure}
+				Remedy: "give them, as in 'lcfs snapshot schedule hourly=24 daily=7 weekly=6'", Status: cli.ExitFailure}
 		}
 	}
 	if err := confirmSchedule(cmd, c, values); err != nil {

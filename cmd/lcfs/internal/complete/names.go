@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -91,7 +92,7 @@ func listSnapshotsAt(cmd *cobra.Command, mount string) (names []string) {
 	if a, err := target.MasterOfFlags(cmd, mount); err == nil {
 		names, _ = a.ListSnapshotNames(cmd.Context())
 	}
-	return names
+	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, ".recent-") })
 }
 
 func listMountPoints(*cobra.Command, []string) []string {

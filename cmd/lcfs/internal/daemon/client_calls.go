@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -124,9 +125,18 @@ func (c *Client) PlanUndo(ctx context.Context, q Request, undo undoplan.Request)
 	return fetch[*undoplan.Plan](ctx, c, "plan-undo", q)
 }
 
-// ListSnapshots is fs.Volume.Snapshots.
+// ListSnapshots is fs.Volume.History, or Snapshots in a mount of 0.5.
 func (c *Client) ListSnapshots(ctx context.Context, q Request) ([]when.Snapshot, error) {
-	return fetch[[]when.Snapshot](ctx, c, "snapshots", q)
+	all, err := fetch[[]when.Snapshot](ctx, c, "history", q)
+	if errors.Is(err, ErrOlder) {
+		return fetch[[]when.Snapshot](ctx, c, "snapshots", q)
+	}
+	return all, err
+}
+
+// TakeCleanUpSnapshot is fs.Volume.TakeCleanUpSnapshot.
+func (c *Client) TakeCleanUpSnapshot(ctx context.Context, q Request) (fs.SnapshotInfo, error) {
+	return fetch[fs.SnapshotInfo](ctx, c, "snapshot-take-clean-up", q)
 }
 
 // JudgeAside is fs.Volume.JudgeAside.

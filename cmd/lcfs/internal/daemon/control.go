@@ -207,6 +207,7 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 		return v.Diff(ctx, q.From, q.To, q.Path)
 	},
 	"snapshots": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Snapshots(ctx) },
+	"history":   func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.History(ctx) },
 	"plan-undo": func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.PlanUndo(ctx, q.Undo) },
 	"judge-aside": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.JudgeAside(ctx, q.Aside)
@@ -229,6 +230,9 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"project-delete": deleteProject,
 	"compression":    setCompression,
 
+	"snapshot-take-clean-up": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) {
+		return v.TakeCleanUpSnapshot(ctx)
+	},
 	// From is the tag
 	"snapshot-take-temporary": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.TakeTemporarySnapshot(ctx, q.From)

@@ -36,7 +36,7 @@ type restoreFiles struct {
 	dry, exact, asJSON bool
 	out, warn          io.Writer
 	now                time.Time
-	chosen             map[string]string // the snapshot for each mount point
+	histories          map[string]*history // by mount point
 	paths              []restorePath
 	restorer           *treecopy.Restorer
 	lacking            map[string]bool // errors for the projects that the snapshot lacks
@@ -45,12 +45,15 @@ type restoreFiles struct {
 }
 
 func restoreFilesCommand() *cobra.Command {
-	r := &restoreFiles{chosen: map[string]string{}, lacking: map[string]bool{}, told: map[string]bool{}}
+	r := &restoreFiles{histories: map[string]*history{}, lacking: map[string]bool{}, told: map[string]bool{}}
 	cmd := &cobra.Command{
-		Use: "restore-files PATH… --from WHEN", Short: "Bring back files and directories from a snapshot",
+		Use: "restore-files PATH… [--from WHEN]", Short: "Bring back files and directories from a snapshot",
 		Long: `Restores files and directories from the last snapshot that is not after WHEN. WHEN is a time (14:00,
 yesterday, 2026-12-20, "2026-12-20 14:00"), an age (30m, 2h, 3d, 1w), the name of a snapshot, or "latest". A name that
 reads as a time needs the form .snapshots/NAME. The command first shows its plan, and asks for confirmation.
+
+A PATH that is missing needs no --from: it comes from the last snapshot that has it. If that snapshot may have fallen
+into the removal of a directory, the command names the snapshots before it, and lets you choose.
 
 Nothing is deleted or overwritten. If a file has other content now, the present file is kept beside the restored one,
 with ".until-" and the time added to its name. A file with the same content gets its old mode, owner, access control
@@ -61,17 +64,15 @@ A deleted project comes back as a plain directory, without its quota and its rul
 In the end, the command compares the files with the snapshot. If one still differs or cannot be compared, it is listed,
 and the exit status is 1. Restored files share their bytes with the snapshot, so the command then reads them, and fails
 if one cannot be read. To look at the old files first, open .snapshots in the directory that they are or were in.`,
-		Example: `  lcfs restore-files report.txt --from 14:00
+		Example: `  lcfs restore-files deleted.txt
+  lcfs restore-files project --from 5m
+  lcfs restore-files report.txt --from 14:00
   lcfs restore-files /mnt/data/project --from yesterday --dry-run
   lcfs restore-files . --from before-the-upgrade --exact --yes`,
 		Args: cli.ArgsBetween(1, 1<<20, "the PATH of a file or directory, or several"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if i := slices.IndexFunc(args, isMissingWord); r.from == "" && len(args) == 2 && i >= 0 {
-				return cli.UsageError(cmd, "--from is missing: if %q is the snapshot or the time, write --from %s", args[i],
-					cli.QuoteForShell(args[i]))
-			}
-			if r.from == "" {
-				return cli.UsageError(cmd, "--from is missing: it names the snapshot or the time, as in --from latest, --from NAME or --from 2h")
+			if err := r.checkFrom(cmd, args); err != nil {
+				return err
 			}
 			if _, ok := units.ParseSwitch(r.dir); ok && !settings.OnCommandLine(cmd, "snapshots") { // the setting of lcfs mount
 				r.dir = cmd.Flags().Lookup("snapshots").DefValue
@@ -96,6 +97,26 @@ if one cannot be read. To look at the old files first, open .snapshots in the di
 	return cmd
 }
 
+// checkFrom demands --from, unless all paths are missing.
+func (r *restoreFiles) checkFrom(cmd *cobra.Command, args []string) error {
+	exists := func(arg string) bool {
+		_, err := os.Lstat(arg)
+		return err == nil
+	}
+	isEmpty := r.from == "" && cmd.Flag("from").Changed // probably an unset variable of a script
+	isNeeded := r.from == "" && slices.ContainsFunc(args, exists)
+	if !isEmpty && !isNeeded {
+		return nil
+	}
+	word := slices.IndexFunc(args, isMissingWord)
+	if len(args) == 2 && word >= 0 {
+		return cli.UsageError(cmd, "--from is missing: if %q is the snapshot or the time, write --from %s", args[word],
+			cli.QuoteForShell(args[word]))
+	}
+	return cli.UsageError(cmd, "--from is missing: a path that exists needs the snapshot or the time, "+
+		"as in --from 5m, --from latest or --from NAME")
+}
+
 // isMissingWord reports whether an argument has no slash, and names no file.
 func isMissingWord(arg string) bool {
 	_, err := os.Lstat(arg)
@@ -104,13 +125,13 @@ func isMissingWord(arg string) bool {
 
 func (r *restoreFiles) run(ctx context.Context, args []string) (err error) {
 	for _, arg := range args {
-		p, err := r.locateInSnapshot(arg)
+		p, err := r.locateInSnapshot(ctx, arg)
 		if errors.Is(err, daemon.ErrNotMounted) {
 			return target.NotMountedError(arg)
 		}
 		if err != nil {
 			err = target.ExplainNoSnapshots(ctx, "bring back "+arg, arg, err)
-			return cli.Fail("bring back "+arg, err, "'ls' of "+r.dir+" in a directory shows the snapshots that have it")
+			return cli.Fail("bring back "+arg, err, "'ls -a' of "+r.dir+" in a directory shows the snapshots that have it")
 		}
 		r.paths = append(r.paths, p)
 	}
@@ -142,7 +163,8 @@ func (r *restoreFiles) confirmAndRestore(ctx context.Context, targets []treecopy
 	}
 	r.printPlan(plan)
 	r.warnOfJournals(targets)
-	target.WarnOfLostRule(ctx, r.warn, slices.Collect(maps.Keys(r.chosen))...)
+	r.warnOfRemovals(ctx, plan)
+	target.WarnOfLostRule(ctx, r.warn, slices.Collect(maps.Keys(r.histories))...)
 	switch {
 	case len(plan.Changes) == 0 && r.dry:
 		return r.checkCompared()
@@ -178,7 +200,7 @@ func isSetAside(c *treecopy.Change) bool {
 
 // compare returns the differences from the snapshot, and reports the files that it cannot compare.
 func (r *restoreFiles) compare(ctx context.Context, targets []treecopy.Target) *treecopy.Plan {
-	for mount := range r.chosen {
+	for mount := range r.histories {
 		_ = fs.SyncAll(mount) // for changes through mappings; the mount knows of all others
 	}
 	finish := r.beginPass(ctx)
@@ -206,7 +228,7 @@ func (r *restoreFiles) runPlan(ctx context.Context, plan *treecopy.Plan) (failed
 			r.report.Changes = append(r.report.Changes, describeChange(c))
 		}
 	})
-	for mount := range r.chosen {
+	for mount := range r.histories {
 		top, err := treecopy.Open(mount)
 		if err == nil {
 			err = top.Sync()
@@ -224,6 +246,9 @@ func (r *restoreFiles) runPlan(ctx context.Context, plan *treecopy.Plan) (failed
 // checkResult compares the files with the snapshot again, and lists those that still differ.
 func (r *restoreFiles) checkResult(ctx context.Context, targets []treecopy.Target, failed []error) error {
 	again := "run the command again with --from " + target.QuoteSnapshot(r.report.Snapshot)
+	if slices.ContainsFunc(r.paths, func(p restorePath) bool { return p.snapshot != r.report.Snapshot }) {
+		again = "run the command again for each path, with --from and its snapshot"
+	}
 	rest := r.compare(ctx, targets)
 	if ctx.Err() != nil {
 		return cli.Fail("bring back files", errors.New("interrupted"), again)

@@ -3,23 +3,17 @@ package filecmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
-	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
-	"lcfs/fs"
-	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
 )
 
@@ -32,9 +26,13 @@ type restorePath struct {
 
 func (p restorePath) path() string { return filepath.Join(p.Now, p.Below) }
 
-// locateInSnapshot finds the file that had this path in the chosen snapshot. If there is none, it
-// follows the directories of the path to their old places, the outermost first.
-func (r *restoreFiles) locateInSnapshot(arg string) (p restorePath, err error) {
+func (p restorePath) wasDir() bool {
+	st, err := p.Stat()
+	return err == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR
+}
+
+// locateInSnapshot finds a PATH in the snapshot of --from, or else in the last one that has it.
+func (r *restoreFiles) locateInSnapshot(ctx context.Context, arg string) (p restorePath, err error) {
 	path, links, err := resolveParents(arg)
 	if err != nil {
 		return p, err
@@ -43,15 +41,36 @@ func (r *restoreFiles) locateInSnapshot(arg string) (p restorePath, err error) {
 	if err != nil {
 		return p, err
 	}
-	name, err := r.chooseSnapshot(mount)
+	h, err := r.readHistory(mount)
 	if err != nil {
 		return p, err
 	}
-	p = restorePath{treecopy.Target{Now: mount, Past: filepath.Join(r.dir, name), Below: cmp.Or(below, ".")}, mount, name}
-	past := filepath.Join(mount, p.Past)
-	if err := refuseChangedLinks(links, mount, past); err != nil {
+	name := h.chosen
+	if r.from == "" {
+		if name, err = h.findLastWith(ctx, below); err != nil {
+			return p, err
+		}
+	}
+	if err := refuseChangedLinks(links, mount, filepath.Join(mount, r.dir, name)); err != nil {
 		return p, err
 	}
+	p, err = h.locate(name, below)
+	if errors.As(err, new(absence)) {
+		err = h.suggestPath(err, name, below)
+	}
+	return p, err
+}
+
+// absence is the error for a path that a snapshot lacks, or in which the user may not look.
+type absence struct{ error }
+
+func (a absence) Unwrap() error { return a.error }
+
+// locate finds the file that had a path in a snapshot. If there is none, it follows the directories
+// of the path to their old places, the outermost first.
+func (h *history) locate(name, below string) (restorePath, error) {
+	p := restorePath{treecopy.Target{Now: h.mount, Past: filepath.Join(h.dir, name), Below: cmp.Or(below, ".")},
+		h.mount, name}
 	none := fmt.Errorf("snapshot %s does not have it", name)
 	for {
 		switch _, err := p.Stat(); {
@@ -63,15 +82,21 @@ func (r *restoreFiles) locateInSnapshot(arg string) (p restorePath, err error) {
 			return p, cli.WithoutPath(err)
 		}
 		if p.Below == "." {
-			break
+			return p, absence{none}
 		}
 		dir, rest, _ := strings.Cut(p.Below, "/")
 		p.Now, p.Below = filepath.Join(p.Now, dir), cmp.Or(rest, ".")
 	}
-	if meant, ok := strings.CutPrefix(cli.NearestPath(filepath.Join(past, below)), past); ok && meant != "/"+below {
-		none = lcfs.WithRemedy(none, "did you mean %s?", cli.QuoteForShell(mount+meant))
+}
+
+// suggestPath adds a similar path of a snapshot to an error, if there is one.
+func (h *history) suggestPath(err error, snapshot, below string) error {
+	past := filepath.Join(h.mount, h.dir, snapshot)
+	meant, ok := strings.CutPrefix(cli.NearestPath(filepath.Join(past, below)), past)
+	if ok && meant != "/"+below {
+		return lcfs.WithRemedy(err, "did you mean %s?", cli.QuoteForShell(h.mount+meant))
 	}
-	return p, none
+	return err
 }
 
 // resolveParents returns the absolute path, and the symbolic links that it has followed. Like the
@@ -114,41 +139,6 @@ func refuseChangedLinks(links []string, mount, past string) error {
 		}
 	}
 	return nil
-}
-
-// chooseSnapshot returns the name of the snapshot that --from selects in a mount.
-func (r *restoreFiles) chooseSnapshot(mount string) (string, error) {
-	if name, known := r.chosen[mount]; known {
-		return name, nil
-	}
-	dir, taken := filepath.Join(mount, r.dir), map[string]time.Time{}
-	list, err := treecopy.Xattr(dir, fs.SnapshotTimes)
-	if err == nil {
-		err = json.Unmarshal(list, &taken)
-	}
-	if err != nil {
-		return "", &cli.Failure{What: "find " + r.dir + " in " + mount, Why: cli.WithoutPath(err).Error(), Status: cli.ExitFailure,
-			Remedy: "use a mount without --snapshots=off; if 'lcfs snapshot schedule' shows another name, give that with --snapshots"}
-	}
-	latest, _ := os.Readlink(filepath.Join(dir, "latest")) // after a wrong clock, its date is not the newest
-	var all []when.Snapshot
-	for name, at := range taken {
-		if name != latest {
-			all = append(all, when.Snapshot{Name: name, Taken: at})
-		}
-	}
-	slices.SortFunc(all, func(a, b when.Snapshot) int { return a.Taken.Compare(b.Taken) })
-	if latest != "" {
-		all = append(all, when.Snapshot{Name: latest, Taken: cmp.Or(taken[latest], time.Now())})
-	}
-	from := when.UpTo(r.from, r.now)
-	target.WarnOfName(r.cmd, from, all)
-	i, err := from.Choose(all)
-	if err != nil {
-		return "", cli.Fail("find a snapshot", err, "")
-	}
-	r.chosen[mount] = all[i].Name
-	return all[i].Name, nil
 }
 
 // listTargets leaves out each path that another one includes.

@@ -23,6 +23,7 @@ type restoreReport struct {
 	Moved      []restoredFile `json:"moved,omitempty"`
 	Differs    []restoredFile `json:"still_differs,omitempty"`
 	Uncompared []restoredFile `json:"not_compared,omitempty"`
+	Partial    []restoredFile `json:"may_be_partial,omitempty"`
 }
 
 type restoredFile struct {
@@ -73,6 +74,9 @@ func (r *restoreFiles) printSources(ctx context.Context) {
 	for i, p := range r.paths {
 		if i == 0 || p.snapshot != r.paths[i-1].snapshot {
 			fmt.Fprintf(r.out, "from snapshot %s:\n", cli.Escape(p.snapshot))
+		}
+		if r.from == "" && p.wasDir() {
+			r.printLine("last state", p.path()+": files that were removed earlier stay away; 'lcfs log' lists them")
 		}
 		if p.Now != p.mount && !named[p.Now] {
 			moved := newRestoredFile(p.Now)

@@ -319,7 +319,7 @@ func (u *undoRun) runPlan(ctx context.Context) error {
 // files that the first plan has not foreseen.
 func (u *undoRun) checkResult(ctx context.Context, out io.Writer) error {
 	r := u.request
-	r.Since, r.SinceTime, r.Now = u.plan.Snapshot, time.Time{}, time.Now()
+	r.Since, r.SinceTime, r.Began, r.Now = u.plan.Snapshot, time.Time{}, r.Now, time.Now()
 	stop := cli.ShowProgress(ctx, u.cmd.ErrOrStderr(), func() string {
 		return "checking the result, " + units.RoughDuration(time.Since(r.Now))
 	})

@@ -12,6 +12,7 @@ import (
 
 // printSnapshots prints the number of snapshots, and the room that they take.
 func (s *statusReport) printSnapshots(w io.Writer) {
+	defer s.printRecentSnapshots(w)
 	if s.Snapshots.Total+s.Snapshots.Temporary == 0 {
 		return
 	}
@@ -22,7 +23,8 @@ func (s *statusReport) printSnapshots(w io.Writer) {
 	if s.Snapshots.Temporary > 0 {
 		fmt.Fprintf(w, " and %d temporary", s.Snapshots.Temporary)
 	}
-	fmt.Fprintf(w, ", holding %s of deleted or overwritten data", cli.Size(uint64(s.Snapshots.Bytes)))
+	fmt.Fprintf(w, ", holding %s of deleted or overwritten data",
+		cli.Size(uint64(s.Snapshots.Bytes-s.Snapshots.RecentBytes)))
 	if s.Snapshots.Garbage > 0 {
 		fmt.Fprintf(w, "; %s of garbage in their chunks waits for them to go", cli.Size(uint64(s.Snapshots.Garbage)))
 	}
@@ -30,6 +32,17 @@ func (s *statusReport) printSnapshots(w io.Writer) {
 	if c := s.Contents; c != nil && c.DescribeSnapshots() != "" {
 		fmt.Fprintf(w, "  the first volume has %s\n", c.DescribeSnapshots())
 	}
+}
+
+func (s *statusReport) printRecentSnapshots(w io.Writer) {
+	if s.Snapshots.Recent == 0 && !s.Snapshots.RecentYield {
+		return
+	}
+	fmt.Fprintf(w, "recent snapshots: %d, holding %s", s.Snapshots.Recent, cli.Size(uint64(s.Snapshots.RecentBytes)))
+	if s.Snapshots.RecentYield {
+		fmt.Fprint(w, "; they give way, as room is short")
+	}
+	fmt.Fprintln(w)
 }
 
 // printBackups prints the age of the newest backups of the masters, and the room that they take.

@@ -271,7 +271,8 @@ func (a *Master) ListSnapshotNames(ctx context.Context) (names []string, err err
 		return err
 	})
 	all := r.GetSnapshots()
-	for _, s := range slices.Concat(all.GetSnapshots(), all.GetTemporary(), all.GetFurther()) {
+	for _, s := range slices.Concat(all.GetSnapshots(), all.GetCleanUps(), all.GetTemporary(), all.GetFurther(),
+		all.GetRecent()) {
 		names = append(names, s.Name)
 	}
 	return names, err
