@@ -8,6 +8,7 @@ import (
 
 	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/edits"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -187,6 +188,9 @@ func (m *moments) lookUp(moment int, dir lcfs.Ino, name string) entry {
 	if l == nil && m.isLater(moment) {
 		l = m.beginListing(moment, dir)
 		l.partial = true
+		if size > smallDir {
+			m.prefetchNames(moment, dir, l)
+		}
 	}
 	if l == nil || !l.partial {
 		return m.listDir(moment, dir).entries[name]
@@ -204,6 +208,43 @@ func (m *moments) lookUp(moment int, dir lcfs.Ino, name string) entry {
 	}
 	m.addName(moment, l, name, entry{a.Ino, a.IsDir()})
 	return l.entries[name]
+}
+
+// batchTree is a Tree that can look up many names with one request.
+type batchTree interface {
+	Present(ctx context.Context, dir lcfs.Ino, names []metadata.Entry) ([]ops.Attr, error)
+}
+
+// prefetchNames adds to a partial listing the likely names of the inodes that were read at its
+// moment. The walk jumps between more snapshots than stay open, so each single lookup would also
+// read the directory again. An error is left to these lookups.
+func (m *moments) prefetchNames(moment int, dir lcfs.Ino, l *listing) {
+	tree, canBatch := m.openTree(moment).(batchTree)
+	if !canBatch {
+		return
+	}
+	likely := map[metadata.Entry]bool{}
+	for _, end := range []int{base, m.present} {
+		known := cmp.Or(m.listings[inodeAt{end, dir}], &listing{})
+		for name, e := range known.entries {
+			if m.attrs[inodeAt{moment, e.ino}] != nil && len(likely) < attrsAtOnce {
+				likely[metadata.Entry{Name: name}] = true
+			}
+		}
+	}
+	names := slices.Collect(maps.Keys(likely))
+	if len(names) == 0 {
+		return
+	}
+	found, err := tree.Present(m.ctx, dir, names)
+	if err != nil {
+		return
+	}
+	for i, a := range found {
+		if a.Mode != 0 { // otherwise the name is free, or its inode is damaged
+			m.addName(moment, l, names[i].Name, entry{a.Ino, a.IsDir()})
+		}
+	}
 }
 
 // noteFault returns the reason for an error that concerns only some files, and notes any other.
