@@ -20,10 +20,18 @@
 //
 // # Cost
 //
-// A file costs a few requests for each snapshot. A directory costs about as much as package diff
-// needs for each span. The mount reads only the edits of the changed inodes below the path. If a
-// name was removed, or a file has crossed the path's border, the masters search the span's edits
-// for the other half of a rename, at about 16,000 edits for a request.
+// Neighbouring snapshots have nearly the same rows. So the older end of a span borrows the names
+// that the newer end has cached, and requests only those that may differ (prefetch.go). One request
+// brings the path, and one for each end brings the changed inodes. A directory is listed only if
+// the later span has not read it, if a guess was wrong, or if the span has over 1,000 changes.
+//
+// A span costs about three requests for a file, four for a directory without changes, and eight for
+// a directory with changes. Each changed subdirectory may add a few. So does each directory on the
+// path that has more than 64 names, or whose names have changed.
+//
+// The mount reads only the edits of the changed inodes below the path. If a name was removed, or a
+// file has crossed the path's border, the masters search the span's edits for the other half of a
+// rename, at about 16,000 edits for a request.
 //
 // A span with too many changes ends the log. Read then counts the remaining edits by machine.
 //

@@ -101,6 +101,7 @@ type reader struct {
 	parts    []string            // of the requested path
 	parents  [][]lcfs.Ino        // for each part, the directories that may have it
 	oldNames []place             // from which the file was moved
+	oldFiles []lcfs.Ino          // the inodes that have these names; only for prefetchPath
 	paths    map[lcfs.Ino]string // of directories
 	lacking  map[lcfs.Ino]bool   // directories that have their entry diff.Unknown
 	found    bool                // the path has existed

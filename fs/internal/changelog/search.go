@@ -11,12 +11,13 @@ import (
 
 // search selects the bindings that belong into the log.
 func (s *span) search(ctx context.Context) error {
+	s.prefetchPath(ctx)
 	places, err := s.resolvePath(ctx)
 	if err != nil {
 		return err
 	}
 	oldNames := s.oldNames
-	s.oldNames = nil
+	s.oldNames, s.oldFiles = nil, nil
 	for i, p := range slices.Concat(places, oldNames) {
 		all, err := s.loadBindings(ctx, p)
 		if err != nil {
@@ -114,7 +115,8 @@ func (s *span) follow(ctx context.Context, b *binding) error {
 	if !s.selectBinding(b) {
 		return nil
 	}
-	if s.found = true; b.isDir {
+	s.found = true
+	if b.isDir {
 		s.log.Dir = true
 		s.notePath(b.ino, b.place)
 	}
@@ -124,7 +126,7 @@ func (s *span) follow(ctx context.Context, b *binding) error {
 		}
 	}
 	if b.link == nil {
-		s.oldNames = append(s.oldNames, b.place)
+		s.oldNames, s.oldFiles = append(s.oldNames, b.place), append(s.oldFiles, b.ino)
 		return nil
 	}
 	if err := s.followRename(ctx, b.link); err != nil || !b.replaces() {
@@ -274,7 +276,11 @@ func (s *span) planSearch(ctx context.Context, dirs ...*binding) (diff.Search, e
 	if len(inos) > maxChanges {
 		return plan, errTooMany
 	}
-	return plan, s.loadEdits(ctx, inos...)
+	if err := s.loadEdits(ctx, inos...); err != nil {
+		return plan, err
+	}
+	s.prefetchChanges(ctx, plan)
+	return plan, nil
 }
 
 // extendPlan searches a directory that has only passed through the tree, or has just arrived.
@@ -298,16 +304,18 @@ func (t *treeSearch) searchDir(ctx context.Context, dir lcfs.Ino) error {
 	if err != nil {
 		return err
 	}
-	for name, ends := range names {
-		f := ends[after]
-		if !t.plan.MayDiffer(f.ino) && ends[before] == f && t.ofName[dir][name] == nil {
-			delete(names, name)
-			if !f.isDir {
-				continue
-			}
-			if t.notePath(f.ino, place{dir, name}); t.plan.MustVisit(f.ino) {
-				t.present = append(t.present, &binding{place: place{dir, name}, file: f})
-			}
+	for _, name := range slices.Sorted(maps.Keys(names)) { // this orders the entries of one commit
+		f := names[name][after]
+		if t.plan.MayDiffer(f.ino) || names[name][before] != f || t.ofName[dir][name] != nil {
+			continue
+		}
+		delete(names, name)
+		if !f.isDir {
+			continue
+		}
+		t.notePath(f.ino, place{dir, name})
+		if t.plan.MustVisit(f.ino) {
+			t.present = append(t.present, &binding{place: place{dir, name}, file: f})
 		}
 	}
 	if err := t.bindNames(ctx, dir, names); err != nil {

@@ -60,6 +60,10 @@ func (s Search) ListInodes() (inos []lcfs.Ino, ok bool) {
 	return slices.Sorted(maps.Keys(s.changed)), true
 }
 
+// ListAncestors returns the directories above the inodes that MayDiffer, as far as they are known.
+// Some may lie outside the directories of the search.
+func (s Search) ListAncestors() []lcfs.Ino { return slices.Sorted(maps.Keys(s.visit)) }
+
 // Add makes s valid for the directories of a further search in the same span, too.
 func (s *Search) Add(further Search) {
 	maps.Copy(s.changed, further.changed)

@@ -87,6 +87,9 @@
 // whole directory (fetch_smalldir.go). In a larger directory, the mount trusts the masters' answer
 // that a name exists or does not exist until a program lists the directory.
 //
+// A snapshot may copy most names of a directory from the cache of another snapshot. It keeps them
+// only if they match the digest in its own record (fetch_borrow.go).
+//
 // A record that contradicts an earlier answer in the same session is an error and ends the session
 // (cache_contradict.go): the masters were restored from a backup, or they lie. The next session
 // begins with an empty cache.
