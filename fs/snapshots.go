@@ -23,9 +23,9 @@ type (
 // each snapshot's name to the time it was taken.
 const SnapshotTimes = snapshotfs.Times
 
-// BriefSnapshots names a further attribute there, for the snapshots that only History lists. It
-// serves the commands of lcfs, and may change in any release.
-const BriefSnapshots = snapshotfs.Brief
+// SnapshotHistory names a further attribute there, which has the result of History. It serves the
+// commands of lcfs, and may change in any release.
+const SnapshotHistory = snapshotfs.HistoryAttr
 
 // ErrNoSnapshots is the error of all calls that would open a snapshot of a volume with
 // Config.NoSnapshots. Its Kind is Unsupported.

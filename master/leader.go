@@ -101,7 +101,7 @@ func (l *leader) createParts() (err error) {
 		return err
 	}
 	l.snapshots = snapshots.New(snapshots.Config{Term: l.term, Mounts: l.mounts, Room: l.replicas,
-		IsMasterCrowded: l.capacity.IsCrowded, Minute: m.cfg.Minute})
+		IsMasterCrowded: l.capacity.IsCrowded, IsMasterShort: l.capacity.IsAnyScarce, Minute: m.cfg.Minute})
 	l.reporter = &report.Reporter{Term: l.term, Self: m.self, Mounts: l.mounts, Servers: l.servers,
 		MasterStarts: make(chan struct{}, 1), Capacity: l.capacity,
 		Replicas: l.replicas, Snapshots: l.snapshots, Rollback: l.rollback, Certificate: m.gate.Certificate,

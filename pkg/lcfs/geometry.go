@@ -52,3 +52,6 @@ const (
 	// erasing.
 	DiskSpare = 8 << 20
 )
+
+// RecentPrefix begins the names of recent snapshots. The dot keeps them out of the way of ls.
+const RecentPrefix = ".recent-"

@@ -107,27 +107,28 @@ func TestSnapshotDiff(t *testing.T) {
 func TestSnapshotSchedule(t *testing.T) {
 	h := newHome(t)
 	h.mount(t, "mnt")
-	if got, want := h.run(t, "snapshot", "schedule"), "hourly=24 daily=7 weekly=4 dir=.snapshots"; got != want {
+	if got, want := h.run(t, "snapshot", "schedule"), "hourly=24 daily=7 weekly=6 dir=.snapshots"; got != want {
 		t.Errorf("the schedule is %s, want %s", got, want)
 	}
 	h.run(t, "snapshot", "schedule", "hourly=2", "dir=.past")
-	if got, want := h.run(t, "snapshot", "schedule"), "hourly=2 daily=7 weekly=4 dir=.past"; got != want {
+	if got, want := h.run(t, "snapshot", "schedule"), "hourly=2 daily=7 weekly=6 dir=.past"; got != want {
 		t.Errorf("the schedule is %s, want %s", got, want)
 	}
 	h.run(t, "snapshot", "schedule", "off")
-	if got, want := h.run(t, "snapshot", "schedule", "--json"), `{"daily":0,"dir":".past","hourly":0,"weekly":0}`; got != want {
+	if got, want := h.run(t, "snapshot", "schedule", "--json"),
+		`{"daily":0,"dir":".past","hourly":0,"reach_seconds":0,"recent":60,"weekly":0}`; got != want {
 		t.Errorf("the schedule is %s, want %s", got, want)
 	}
 	for _, c := range [][2]string{{"off", "hourly=0 daily=0 weekly=0"}, {"dir=.past", "hourly=0 daily=0 weekly=0"},
-		{"on", "hourly=2 daily=7 weekly=4"}, {"on", "hourly=2 daily=7 weekly=4"}, {"off", "hourly=0 daily=0 weekly=0"},
-		{"daily=30", "hourly=2 daily=30 weekly=4"}} {
+		{"on", "hourly=2 daily=7 weekly=6"}, {"on", "hourly=2 daily=7 weekly=6"}, {"off", "hourly=0 daily=0 weekly=0"},
+		{"daily=30", "hourly=2 daily=30 weekly=6"}} {
 		h.run(t, "snapshot", "schedule", c[0])
 		if got := h.run(t, "snapshot", "schedule"); got != c[1]+" dir=.past" {
 			t.Errorf("after %s, the schedule is %s, want %s", c[0], got, c[1])
 		}
 	}
 	if got, want := h.refused(t, 2, "snapshot", "schedule", "monthly=1"), `lcfs: change the schedule: there is no "monthly": `+
-		`there are hourly, daily, weekly and dir; see 'lcfs snapshot schedule --help'`; got != want {
+		`there are recent, hourly, daily, weekly and dir; see 'lcfs snapshot schedule --help'`; got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"lcfs/pkg/disk"
 	"lcfs/test/harness"
@@ -32,6 +34,8 @@ type Config struct {
 	// Address is the servers' IP address, which no other cluster may have; "" = one of loopback.
 	Address string
 	Top     Top // the directory that the mounts show; LCFS_TEST_TOP overrides it
+	// Minute is the time between two recent snapshots; 0 = harness.EndlessMinute.
+	Minute time.Duration
 }
 
 // Cluster is a running cluster. Its methods may be used by several goroutines.
@@ -165,6 +169,11 @@ func Start(config Config) (*Cluster, error) {
 			os.WriteFile(filepath.Join(dir, "run", "ip"), []byte(config.Address), 0o644)); err != nil {
 			return c, err
 		}
+	}
+	minute := cmp.Or(config.Minute, harness.EndlessMinute).String()
+	if err := errors.Join(disk.MkdirAll(filepath.Join(dir, "run")),
+		os.WriteFile(filepath.Join(dir, "run", "minute"), []byte(minute), 0o644)); err != nil {
+		return c, err
 	}
 	if err := c.chooseTop(config.Top); err != nil {
 		return c, err

@@ -31,12 +31,15 @@ func EnvNumber(t testing.TB, name string, otherwise uint64) uint64 {
 }
 
 // EnvWithoutSettings returns the environment without the variables LCFS_…, so that the settings of
-// the person who runs a test do not reach lcfs. The masters of this environment take no recent
-// snapshots, which would keep deleted data depending on the clock; see ShortMinute.
+// the person who runs a test do not reach lcfs. Its masters have EndlessMinute.
 func EnvWithoutSettings() []string {
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "LCFS_") })
-	return append(env, "LCFS_TEST_MINUTE=1000h")
+	return append(env, ShortMinute(EndlessMinute))
 }
+
+// EndlessMinute makes masters take no recent snapshots. Otherwise the clock would decide whether a
+// test's deleted data goes.
+const EndlessMinute = 1000 * time.Hour
 
 // ShortMinute returns the variable with which masters take a recent snapshot at each period.
 func ShortMinute(period time.Duration) string { return "LCFS_TEST_MINUTE=" + period.String() }

@@ -52,6 +52,8 @@ var actions = []action{
 	{"protect snapshots", 2, false, (*rig).protectSnapshots},
 	{"clone a directory", 1, false, inAnyVolume((*rig).cloneDirectory)},
 	{"restore files", 1, false, inAnyVolume((*rig).restoreFiles)},
+	{"restore the last minute", 2, false, inAnyVolume((*rig).restoreLastMinute)},
+	{"purge the recent snapshots", 1, false, (*rig).purgeRecent},
 	{"undo a guest's damage", 4, false, inAnyVolume((*rig).undoDamage)},
 	{"rotate the key", 2, false, inAnyVolume((*rig).rotateKey)},
 	{"add and remove a key", 1, false, inAnyVolume((*rig).lendKey)},

@@ -17,6 +17,8 @@
 // puts and gets trees all the time, and changes files through SFTP. In a soak, some puts are
 // killed. Each file must then be old or new, and a later put must remove the drafts.
 //
+// The leader takes a recent snapshot every three seconds, and keeps ten.
+//
 // The content is a mixture of text, zeros and random bytes. The seed decides whether compression is
 // off, on, or changes in volumes and projects (compression_test.go).
 //

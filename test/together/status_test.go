@@ -148,6 +148,7 @@ var advice = []struct {
 	{`cluster remove (\S+)`, func(r *rig, name string) { r.Fatalf("the status calls machine %s down", name) }},
 	{`(snapshot delete --all-of \S+)`, func(r *rig, command string) { r.lcfs(strings.Fields(command)...) }},
 	{`snapshot delete (.+)`, (*rig).deleteDamaged},
+	{`snapshot schedule recent=0; .+`, func(r *rig, _ string) { r.purgeRecent() }},
 	{`(snapshot schedule .+)`, func(r *rig, command string) { r.lcfs(strings.Fields(command)...) }},
 	{`key rotate`, func(r *rig, _ string) { r.lcfs("key", "rotate", "--mount", r.Mounts[0]) }},
 	{`key publish --volume \S+`, func(r *rig, _ string) { r.awaitPublishedKeyring() }},

@@ -24,6 +24,7 @@ const (
 	masters, chunkservers = 3, 4
 	leastReplicas         = 2 // so that any one server may be away
 	diskSize              = "16g"
+	minute                = 3 * time.Second // between two recent snapshots
 )
 
 // isSoak reports whether scripts/soak runs the test.
@@ -113,7 +114,7 @@ func newRig(t *testing.T) *rig {
 	far := r.makeFarMachine(t, data)
 	r.CheckedCluster = heal.NewCheckedCluster(t, cluster.Config{Masters: masters, Chunkservers: chunkservers,
 		Replicas: leastReplicas, Data: data, Address: site.Address, Programs: far, Apart: isSoak(),
-		Set: []string{"disk-wait=1s"}})
+		Set: []string{"disk-wait=1s"}, Minute: minute})
 	if isSoak() {
 		r.makeLaptopGroup()
 	}
@@ -123,6 +124,7 @@ func newRig(t *testing.T) *rig {
 	t.Cleanup(watching.Wait)
 
 	r.lcfs("set", "erase-after=1s", "coding=on", "coding-after=0s")
+	r.purgeRecent()
 	lasting := &rig{commons: r.commons, volume: lastingVolume, firstMount: len(r.Mounts)}
 	lasting.mountLastingVolume(r.Command().Path, far["mount-2"])
 	r.volumes = []*rig{r, lasting}

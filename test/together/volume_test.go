@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"lcfs/fs"
 	"lcfs/pkg/keys"
@@ -252,11 +253,15 @@ func (r *rig) deleteSnapshot(name string) {
 
 // deleteOtherSnapshots deletes the snapshots that the model lacks, such as the scheduled ones.
 func (r *rig) deleteOtherSnapshots() {
-	var all []struct{ Name string }
+	r.purgeRecent()
+	var all []struct {
+		Name   string
+		Recent bool
+	}
 	out, err := r.run("snapshot", "list", "--json", "--all")
 	r.Must(errors.Join(err, json.Unmarshal(out, &all)))
 	for _, s := range all {
-		if !r.hasSnapshot(s.Name) {
+		if !s.Recent && !r.hasSnapshot(s.Name) {
 			r.deleteSnapshot(s.Name)
 		}
 	}
@@ -279,6 +284,36 @@ func (r *rig) restoreFiles() {
 		r.removeAll(dir)
 		r.lcfs("restore-files", "--yes", "--from", name, filepath.Join(r.anyMount(), dir))
 		r.recordCopy(r.now().snapshots[name].files, dir, dir)
+	})
+}
+
+// purgeRecent deletes all recent snapshots. The next ones are so few that they expire during a run.
+func (r *rig) purgeRecent() {
+	r.lcfs("snapshot", "schedule", "recent=0")
+	r.lcfs("snapshot", "schedule", "recent=10")
+}
+
+// restoreLastMinute removes a program's directory, and gets it back from a recent snapshot.
+func (r *rig) restoreLastMinute() {
+	dir, mount := chooseOne(r, r.programs...).dir(areas[0]), r.anyMount()
+	r.settle(func() {
+		for _, m := range r.Mounts {
+			r.lcfs("sync", m)
+		}
+		mark, before := fmt.Sprint("minute-", time.Now().UnixNano()), r.now().files
+		r.Must(os.Mkdir(filepath.Join(mount, mark), 0o755))
+		var having []string
+		cluster.Wait(r, "a recent snapshot", func() error {
+			having, _ = filepath.Glob(filepath.Join(mount, ".snapshots", ".recent-*", mark)) // a valid pattern
+			if len(having) == 0 {
+				return errors.New("none has " + mark)
+			}
+			return nil
+		})
+		r.Must(os.Remove(filepath.Join(mount, mark)))
+		r.removeAll(dir)
+		r.lcfs("restore-files", "--yes", "--from", filepath.Base(filepath.Dir(having[0])), filepath.Join(mount, dir))
+		r.recordCopy(before, dir, dir)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
+	"lcfs/internal/when"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -21,6 +22,7 @@ const (
 	maxOpen    = 8        // snapshots with rows in memory
 	maxNodes   = 25_000   // cached inodes of each snapshot, roughly
 	fullMemory = 32 << 20 // bytes that so many inodes take
+	holdEvery  = 10 * time.Second
 )
 
 // Master is the part of the session that this package needs.
@@ -53,8 +55,10 @@ type Snapshots struct {
 	gaps  gaps
 	data  *filedata.Data
 
-	mu   sync.Mutex
-	open []*Snapshot // most recently used last
+	mu     sync.Mutex
+	open   []*Snapshot     // most recently used last
+	held   map[uint64]bool // the expired snapshots that the masters have heard of since heldAt
+	heldAt time.Time
 }
 
 // Snapshot is the read-only state of the volume at one moment. Its inodes have the same numbers as
@@ -138,13 +142,10 @@ func (s *Snapshots) timesJSON(ctx context.Context) ([]byte, error) {
 	return json.Marshal(times)
 }
 
-// briefJSON returns the value of Brief.
-func (s *Snapshots) briefJSON(ctx context.Context) ([]byte, error) {
+// formatHistory returns the value of HistoryAttr.
+func (s *Snapshots) formatHistory(ctx context.Context) ([]byte, error) {
 	all, err := s.History(ctx, time.Time{}, "")
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(ListDates(slices.DeleteFunc(all, func(i Info) bool { return !i.isBrief() })))
+	return when.FormatList(ListDates(all)), err
 }
 
 // Find returns the snapshot with this name. Kind NotFound: there is no such snapshot.
@@ -161,6 +162,7 @@ func (s *Snapshots) Find(ctx context.Context, name string) (*Snapshot, error) {
 		return nil, err
 	}
 	if i := list.find(is); i != nil {
+		s.holdIfExpired(ctx, list, i)
 		return s.getOrOpen(i), nil
 	}
 	return nil, lcfs.Errorf("find snapshot", lcfs.NotFound, "no snapshot has this name")
@@ -183,9 +185,28 @@ func (s *Snapshots) findMatching(ctx context.Context, is func(*Info) bool) (*Sna
 		return nil, err
 	}
 	if i := list.find(is); i != nil {
+		s.holdIfExpired(ctx, list, i)
 		return s.getOrOpen(i), nil
 	}
 	return nil, lcfs.Errorf("find snapshot", lcfs.Stale, "the snapshot has been deleted")
+}
+
+// holdIfExpired tells the masters now and then that an expired snapshot is in use, as they do not
+// see the reads of cached rows.
+func (s *Snapshots) holdIfExpired(ctx context.Context, list *snapshotList, i *Info) {
+	if len(list.expired) == 0 || !i.Recent || i.Number > list.expired[len(list.expired)-1].Number {
+		return
+	}
+	s.mu.Lock()
+	if time.Since(s.heldAt) > holdEvery {
+		s.held, s.heldAt = map[uint64]bool{}, time.Now()
+	}
+	wasHeld := s.held[i.Number]
+	s.held[i.Number] = true
+	s.mu.Unlock()
+	if !wasHeld {
+		_, _ = s.cfg.Master.Get(ctx, &wire.Get{Snapshot: i.Number}) // after a failure, the next round asks again
+	}
 }
 
 // getOrOpen returns a snapshot with its cached rows, and marks it as most recently used.

@@ -21,9 +21,9 @@ const lastCookie = math.MaxInt64
 // zone.
 const Times = "user.lcfs.times"
 
-// Brief names a further attribute there, for the snapshots that Times leaves out: the recent ones,
-// and those of clean-ups. Its value is a JSON list of when.Snapshot.
-const Brief = "user.lcfs.brief"
+// HistoryAttr names a further attribute there. It lists the history in its order, with the brief
+// snapshots that Times leaves out; see when.ParseList.
+const HistoryAttr = "user.lcfs.history"
 
 // Present is the part of the present volume that a Tree needs.
 type Present interface {
@@ -315,8 +315,8 @@ func (t *Tree) GetXattr(ctx context.Context, node lcfs.Ino, name string) ([]byte
 		return t.now.GetXattr(ctx, ino, name)
 	case slot == slotList && name == Times:
 		return t.all.timesJSON(ctx)
-	case slot == slotList && name == Brief:
-		return t.all.briefJSON(ctx)
+	case slot == slotList && name == HistoryAttr:
+		return t.all.formatHistory(ctx)
 	case slot > slots || isHiddenDir(node):
 		return nil, lcfs.E("get attribute", lcfs.NoAttr, nil)
 	}

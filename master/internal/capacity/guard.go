@@ -260,6 +260,12 @@ func (g *Guard) IsScarce(n lcfs.VolumeNumber) bool {
 	return all != nil && slices.Contains(*all, n)
 }
 
+// IsAnyScarce reports whether IsScarce holds for any volume.
+func (g *Guard) IsAnyScarce() bool {
+	all := g.scarce.Load()
+	return all != nil && len(*all) > 0
+}
+
 // Volume describes the metadata of a further volume, in bytes.
 type Volume struct {
 	Name      string

@@ -22,7 +22,7 @@ func (vs *Volumes) startEdits() {
 	for _, all := range vs.list() {
 		all.nameMachines()
 	}
-	vs.awaitVersion(state.WithTouches)
+	vs.awaitVersion(state.NewestVersion)
 }
 
 // awaitVersion reports false if the term ends first.

@@ -200,7 +200,7 @@ func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.
 	}
 	for n := 0; !d.isOver() && (n < deadPages || len(best) == 0 && n < noPages) && !m.term.Over(); n++ {
 		var page []state.Chunk
-		m.term.View(func(v *state.View) { page, _ = d.nextPage(v, term.PageSize) })
+		m.term.View(func(v *state.View) { page = d.nextGarbage(v, pins) })
 		for i := range page {
 			c := &page[i]
 			if frees, _ := pins.compactionFrees(c); !frees && isWorthCompacting(c, tight) {
@@ -253,6 +253,25 @@ type garbageScan struct {
 	live    int64 // upper bound of the live bytes in each chunk chosen last
 
 	byVolume map[lcfs.VolumeNumber]int64 // see Share.Garbage
+}
+
+// nextGarbage returns the next page. In it, the bytes that only recent snapshots keep count as
+// garbage. The live bytes must leave such a chunk as early as without those snapshots: otherwise the
+// next scheduled snapshot would pin all chunks of the last hour, for weeks.
+func (d *garbageScan) nextGarbage(v *state.View, pins snapshotPins) (garbage []state.Chunk) {
+	page, why := d.nextPage(v, term.PageSize)
+	if why != byAge {
+		return page
+	}
+	for _, c := range page {
+		isInClass := isWorthCompacting(&c, d.tight)
+		c.Kept = 0
+		isUnpinned, _ := pins.compactionFrees(&c)
+		if isUnpinned && !isInClass && c.Live > 0 {
+			garbage = append(garbage, c)
+		}
+	}
+	return garbage
 }
 
 // publishCounts publishes the counts of a complete scan.

@@ -63,7 +63,8 @@ func (m *Manager) Waiting() int64 { return m.waiting.Load() }
 
 // snapshotPins says how snapshots limit compaction. If a chunk was closed before a snapshot was
 // taken, the snapshot has its files, too. Resealing them elsewhere stores them twice, until the old
-// chunk goes with the last such snapshot. That limits compaction only if space is tight.
+// chunk goes with the last such snapshot. That limits compaction only if space is tight. Recent
+// snapshots pin nothing here, as they go within an hour, or as soon as room is short.
 type snapshotPins map[state.Scope]pinTimes
 
 // pinTimes has the times of the newest manual snapshot, and of the newest other one.
@@ -89,6 +90,9 @@ func (m *Manager) readSnapshotPins() snapshotPins {
 	p := snapshotPins{}
 	m.term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
+			if s.Recent {
+				continue
+			}
 			times := p[s.Scope]
 			if s.MayYield() || s.Going {
 				times.goes = s.Taken

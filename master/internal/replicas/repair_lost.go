@@ -142,6 +142,17 @@ func (m *Manager) snapshotNames(numbers map[uint64]bool) (names []string) {
 
 // CommandToDelete returns the command that deletes snapshots, for a shell.
 func CommandToDelete(snapshots []string) string {
+	const purge = "lcfs snapshot schedule recent=0; lcfs snapshot schedule recent=60"
+	// A recent snapshot may expire before the command runs.
+	others := slices.DeleteFunc(slices.Clone(snapshots),
+		func(name string) bool { return strings.HasPrefix(name, lcfs.RecentPrefix) })
+	switch {
+	case len(others) == len(snapshots):
+	case len(others) == 0:
+		return purge
+	default:
+		return purge + "; " + CommandToDelete(others)
+	}
 	words := []string{"lcfs snapshot delete"}
 	if slices.ContainsFunc(snapshots, func(name string) bool { return strings.HasPrefix(name, "-") }) {
 		words = append(words, "--")

@@ -30,6 +30,7 @@ const (
 	byState                     // a replica is COPYING or STALE
 	byServer                    // a replica is on the server that is being drained
 	byDead                      // the chunk has much garbage
+	byAge                       // the chunk is among the newest
 	byCode                      // the chunk has shards
 )
 
@@ -42,6 +43,15 @@ func listOfAllChunks() chunkList {
 func listOfClass(why listReason, k state.Class) chunkList {
 	return chunkList{why, func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk {
 		return v.ChunksInClass(k, after, limit)
+	}}
+}
+
+// listOfNewestChunks has the chunks in which recent snapshots may hide garbage from the classes.
+func listOfNewestChunks(v *state.View) chunkList {
+	const newest = 8192 // half a TiB
+	first := v.ChunkIDBefore(newest)
+	return chunkList{byAge, func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk {
+		return v.Chunks(max(after, first), limit)
 	}}
 }
 
@@ -113,6 +123,9 @@ func newGarbageScan(v *state.View, tight bool) chunkScan {
 	lists := []chunkList{listOfClass(byDead, state.ClassHalfDead)}
 	if tight {
 		lists = append(lists, listOfClass(byDead, state.ClassPartlyDead))
+	}
+	if slices.ContainsFunc(v.Snapshots(), func(s state.Snapshot) bool { return s.Recent }) {
+		lists = append(lists, listOfNewestChunks(v))
 	}
 	return chunkScan{lists: lists}
 }

@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"cmp"
 	"time"
 
 	"lcfs/internal/units"
@@ -38,16 +39,24 @@ func (m *Manager) TakeCleanUp(scope state.Scope) (name string, err error) {
 	return s.Name, err
 }
 
-// dropExpiredCleanUps drops the snapshots of clean-ups whose time is over.
+// dropExpiredCleanUps drops the snapshots of clean-ups whose time is over. A snapshot that is found
+// long overdue gets up to an hour more, because the clock may be wrong.
 func (m *Manager) dropExpiredCleanUps(now time.Time) error {
 	_, all := m.readScheduleAndSnapshots()
+	due := map[uint64]time.Time{}
 	for _, s := range all {
-		if !s.CleanUp || s.Going || now.Before(expiryOf(s)) {
+		overdue := now.Sub(expiryOf(s))
+		if !s.CleanUp || s.Going || overdue < 0 {
+			continue
+		}
+		due[s.Number] = cmp.Or(m.cleanUpsDue[s.Number], now.Add(min(overdue, time.Hour)))
+		if now.Before(due[s.Number]) {
 			continue
 		}
 		if err := m.dropSnapshot(s); err != nil {
 			return err
 		}
 	}
+	m.cleanUpsDue = due
 	return nil
 }

@@ -26,6 +26,8 @@ type Config struct {
 	Room   Room
 	// IsMasterCrowded reports whether the masters' disks have little room for further rows.
 	IsMasterCrowded func() bool
+	// IsMasterShort reports whether a volume may soon be refused for those disks.
+	IsMasterShort func() bool
 	// Minute is the time between two recent snapshots; 0 = a minute.
 	Minute time.Duration
 }
@@ -57,6 +59,8 @@ type Manager struct {
 	pressed atomic.Bool // a volume has been refused for its share since the last check
 
 	// Only the goroutine of Start uses these.
+	cleanUpsDue map[uint64]time.Time // when overdue ones go, by the monotonic clock
+
 	minute  time.Time // the last minute that has got its recent snapshot, or needs none
 	filled  time.Time // when a volume without snapshots was first seen with files
 	thinned time.Time // when a recent snapshot has last given way

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
 )
 
 const (
-	recentPrefix = ".recent-" // the dot keeps them out of the way of 'ls'
-	maxRecent    = 120        // that the schedule may keep
+	maxRecent = 120 // that the schedule may keep
 	// An expired snapshot stays until no mount has read it for so many minutes.
 	graceMinutes = 10
 	// maxWithExpired leaves places for the snapshots that are being freed.
@@ -61,7 +61,7 @@ func (m *Manager) followRecent(now time.Time) error {
 		return nil
 	}
 	m.minute = now.Truncate(m.Minute)
-	_, err := m.takeNamed(recentPrefix+now.Format(bySecond), true, state.AllVolumes,
+	_, err := m.takeNamed(lcfs.RecentPrefix+now.Format(bySecond), true, state.AllVolumes,
 		func(name string) state.Command { return &state.TakeRecent{Name: name} })
 	return err
 }

@@ -121,7 +121,8 @@ func (m *Manager) CountYielding() (n, restored int) {
 // makeRoom drops snapshots if space is low: all recent ones at once, and then one other at a time.
 // That includes the masters' own disks, where the names that only snapshots hold take space.
 func (m *Manager) makeRoom(now time.Time) error {
-	refused, full, pressed := m.refused.Swap(false), m.Term.State.IsFull(), m.pressed.Swap(false)
+	refused, full := m.refused.Swap(false), m.Term.State.IsFull()
+	pressed := m.pressed.Swap(false) || m.IsMasterShort()
 	isUrgent := refused || full
 	isLow := m.Room.LowOnSpace() && !m.Room.Refilling()
 	if !isUrgent && !isLow && !pressed {
@@ -171,7 +172,8 @@ func (m *Manager) thinRecent(now time.Time) error {
 	if !isCrowded || len(recent) == 0 {
 		return nil
 	}
-	if isFreeing || m.isRoomComing(now.Sub(m.thinned)) {
+	awaitsErasures := costsRoom && m.isRoomComing(now.Sub(m.thinned))
+	if isFreeing || awaitsErasures {
 		return nil
 	}
 	m.thinned = now

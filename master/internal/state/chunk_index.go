@@ -48,6 +48,12 @@ func (c *Chunk) garbageClass() Class {
 	return 0
 }
 
+// ChunkIDBefore returns the id after which the newest count chunks were opened.
+func (v *View) ChunkIDBefore(count uint64) lcfs.ChunkID {
+	next := v.r.m.totals.NextChunk
+	return lcfs.ChunkID(v.r.withIncarnation(next - min(next, count+1)))
+}
+
 // Dead returns the bytes of garbage in the chunk: bytes that no file or snapshot uses.
 func (c *Chunk) Dead() int64 { return int64(c.Length) - c.Live - c.Kept }
 

@@ -136,24 +136,47 @@ func (v *interval) admitRow(s EditSubject, row *EditRow, keySize int) []byte {
 
 // isCreatorsOwn reports whether a transient row is only about files that would have stayed private
 // without the dropped snapshots. Recent snapshots would otherwise fill the interval with the rows of
-// all files that have lived for a minute. A directory's row stays: it may lead to the work of others.
+// all files that have lived for a minute.
 func (v *interval) isCreatorsOwn(row *EditRow) bool {
 	mayLackRows := v.totals.Transient >= v.limits.Transient || len(v.totals.Forgotten) > 0
 	if !v.h.m.totals.recent || len(v.dropped) == 0 || mayLackRows {
 		return false
 	}
+	left := maxOwnSearch
+	return v.hasOnlyOwnEdits(row, row.Edits[0].Machine, &left)
+}
+
+// maxOwnSearch is the number of inodes after which the row of a large directory simply stays.
+const maxOwnSearch = 64
+
+// hasOnlyOwnEdits reports whether a row is only about inodes that m has created in the interval,
+// and that no other machine has changed. That includes all below a directory, whose row may lead to
+// the work of others. It takes one from left for each inode.
+func (v *interval) hasOnlyOwnEdits(row *EditRow, m MachineID, left *int) bool {
 	return !slices.ContainsFunc(row.Edits, func(e Edit) bool {
-		isOwnFile := !e.IsDir && e.Machine == v.h.creatorOf(e.Ino)
-		return !isOwnFile || v.isInSnapshots(e.Ino) || v.hasForeignEdit(e.Ino, e.Machine)
+		*left--
+		isOwn := e.Machine == m && v.h.creatorOf(e.Ino) == m && !v.isInSnapshots(e.Ino)
+		return *left < 0 || !isOwn || !v.isUntouchedByOthers(e.Ino, m, left)
 	})
 }
 
-// hasForeignEdit reports whether another machine than m has changed an inode in the interval.
-func (v *interval) hasForeignEdit(ino lcfs.Ino, m MachineID) bool {
-	return slices.ContainsFunc(append([]uint64{v.base}, v.dropped...), func(snapshot uint64) bool {
-		row, _ := readRow(&v.h.reader, EditSubject{Ino: ino}.key(v.volume, snapshot), parseRecord[EditRow])
-		return slices.ContainsFunc(row.Edits, func(e Edit) bool { return e.Machine != m })
-	})
+// isUntouchedByOthers is hasOnlyOwnEdits for the rows of an inode and of the names in it.
+func (v *interval) isUntouchedByOthers(ino lcfs.Ino, m MachineID, left *int) bool {
+	for _, snapshot := range append([]uint64{v.base}, v.dropped...) {
+		keys := v.h.keysWithPrefix(EditSubject{Ino: ino}.key(v.volume, snapshot), maxOwnSearch+1)
+		if len(keys) > maxOwnSearch {
+			return false
+		}
+		for _, key := range keys {
+			row, _ := readRow(&v.h.reader, key, parseRecord[EditRow])
+			isForeign := slices.ContainsFunc(row.Edits, func(e Edit) bool { return e.Machine != m })
+			hidesOthers := subjectOfKey(key).Name != "" && !v.hasOnlyOwnEdits(&row, m, left)
+			if isForeign || hidesOthers {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // beganWith reports whether a snapshot has the subject. It cannot look a name up, because the

@@ -18,6 +18,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/fs"
+	"lcfs/pkg/lcfs"
 )
 
 // maxListedPath ends the descent into a directory that contains itself, in a damaged volume.
@@ -29,9 +30,10 @@ type lister struct {
 	long, recursive, asJSON bool
 	snapshot                string
 
-	root    *fs.Root
-	out     *bufio.Writer
-	printed int
+	root          *fs.Root
+	hidesRecentIn string // the name of the snapshots' directory; "" with --all
+	out           *bufio.Writer
+	printed       int
 }
 
 // listedFile is a file in the JSON.
@@ -60,6 +62,9 @@ a dot, and escapes control characters. With several PATHs or with --recursive, i
 				if l.root, err = s.openRoot(cmd, l.snapshot); err != nil {
 					return err
 				}
+				if !cmd.Flag("all").Changed {
+					l.hidesRecentIn, _ = s.SnapshotDir(s.calls) // without an answer, the listing fails, too
+				}
 				_, err = cli.UntilInterrupted(ctx, func() (string, error) { // a pager may wait for ever
 					return "", l.listAll(cmd, parseVolumePaths(l.root, args))
 				})
@@ -72,8 +77,7 @@ a dot, and escapes control characters. With several PATHs or with --recursive, i
 	cmd.Flags().BoolVarP(&l.long, "long", "l", false, "also show permissions, owner, size and time")
 	cmd.Flags().BoolVarP(&l.recursive, "recursive", "R", false, "also list the directories below")
 	cmd.Flags().BoolVar(&l.asJSON, "json", false, "print JSON")
-	cmd.Flags().BoolP("all", "a", true, "show all names, as always")
-	_ = cmd.Flags().MarkHidden("all") // the flag exists
+	cmd.Flags().BoolP("all", "a", false, "in .snapshots, also show the recent snapshots")
 	return cmd
 }
 
@@ -118,6 +122,10 @@ func (l *lister) listDir(dir string, showsPaths bool) error {
 	entries, err := h.ReadDir(0)
 	if err = cmp.Or(err, h.Close()); err != nil {
 		return err
+	}
+	if path.Base(dir) == l.hidesRecentIn {
+		isRecent := func(e iofs.DirEntry) bool { return strings.HasPrefix(e.Name(), lcfs.RecentPrefix) }
+		entries = slices.DeleteFunc(entries, isRecent)
 	}
 	slices.SortFunc(entries, func(a, b iofs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
 	for _, e := range entries {

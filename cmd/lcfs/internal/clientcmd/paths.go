@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -128,10 +129,13 @@ func (s session) openRoot(cmd *cobra.Command, snapshot string) (*fs.Root, error)
 }
 
 func (s session) adviseSnapshots(ctx context.Context) string {
-	all, _ := s.Snapshots(ctx)
+	all, _ := s.History(ctx)
 	dir, _ := s.SnapshotDir(ctx)
 	if len(all) == 0 {
 		return "the volume has no snapshots"
+	}
+	if !slices.ContainsFunc(all, func(i fs.SnapshotInfo) bool { return !i.Recent }) {
+		dir = "-a " + dir
 	}
 	return "'lcfs ls " + dir + "' lists the snapshots"
 }

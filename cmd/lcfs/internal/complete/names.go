@@ -13,6 +13,7 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
 )
 
 // fetchCluster returns the status of the cluster that cmd would ask, or an empty one.
@@ -92,7 +93,7 @@ func listSnapshotsAt(cmd *cobra.Command, mount string) (names []string) {
 	if a, err := target.MasterOfFlags(cmd, mount); err == nil {
 		names, _ = a.ListSnapshotNames(cmd.Context())
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, ".recent-") })
+	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, lcfs.RecentPrefix) })
 }
 
 func listMountPoints(*cobra.Command, []string) []string {

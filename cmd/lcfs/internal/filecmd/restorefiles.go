@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -131,9 +132,12 @@ func (r *restoreFiles) run(ctx context.Context, args []string) (err error) {
 		}
 		if err != nil {
 			err = target.ExplainNoSnapshots(ctx, "bring back "+arg, arg, err)
-			return cli.Fail("bring back "+arg, err, "'ls -a' of "+r.dir+" in a directory shows the snapshots that have it")
+			return cli.Fail("bring back "+arg, err, "'ls' of "+r.dir+" in a directory shows the snapshots that have it")
 		}
 		r.paths = append(r.paths, p)
+	}
+	for mount := range r.histories {
+		defer holdRecent(ctx, filepath.Join(mount, r.dir))()
 	}
 	r.report.Snapshot = r.paths[0].snapshot
 	r.printSources(ctx)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,7 +16,7 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
-	"lcfs/internal/units"
+	"lcfs/internal/wait"
 	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
 )
@@ -35,6 +34,13 @@ func (r *restoreFiles) readHistory(mount string) (*history, error) {
 		return h, nil
 	}
 	all, err := listSnapshotsIn(filepath.Join(mount, r.dir))
+	if errors.Is(err, unix.ENODATA) {
+		all, err = listSnapshotsByDate(filepath.Join(mount, r.dir))
+		if err == nil && r.from == "" {
+			r.cmd.PrintErrln("lcfs: warning: this mount of an older release sees no recent snapshots; " +
+				"'lcfs mount --replace' upgrades it")
+		}
+	}
 	if err != nil {
 		return nil, &cli.Failure{What: "find " + r.dir + " in " + mount, Why: cli.WithoutPath(err).Error(),
 			Status: cli.ExitFailure, Remedy: "use a mount without --snapshots=off; " +
@@ -54,8 +60,17 @@ func (r *restoreFiles) readHistory(mount string) (*history, error) {
 	return h, nil
 }
 
-// listSnapshotsIn reads the attributes of a directory of snapshots.
-func listSnapshotsIn(dir string) (all []when.Snapshot, _ error) {
+// listSnapshotsIn reads the history from a directory of snapshots. A mount of 0.5 gives ENODATA.
+func listSnapshotsIn(dir string) ([]when.Snapshot, error) {
+	list, err := treecopy.Xattr(dir, fs.SnapshotHistory)
+	if err != nil {
+		return nil, err
+	}
+	return when.ParseList(list)
+}
+
+// listSnapshotsByDate is listSnapshotsIn for a mount of 0.5.
+func listSnapshotsByDate(dir string) (all []when.Snapshot, _ error) {
 	taken := map[string]time.Time{}
 	list, err := treecopy.Xattr(dir, fs.SnapshotTimes)
 	if err == nil {
@@ -74,27 +89,7 @@ func listSnapshotsIn(dir string) (all []when.Snapshot, _ error) {
 	if latest != "" {
 		all = append(all, when.Snapshot{Name: latest, Taken: cmp.Or(taken[latest], time.Now())})
 	}
-	var brief []when.Snapshot
-	list, err = treecopy.Xattr(dir, fs.BriefSnapshots)
-	if err == nil {
-		err = json.Unmarshal(list, &brief)
-	}
-	if err != nil && !errors.Is(err, unix.ENODATA) { // a mount of 0.5 has none
-		return nil, err
-	}
-	return mergeByDate(all, brief), nil
-}
-
-// mergeByDate keeps the order within each of two lists.
-func mergeByDate(a, b []when.Snapshot) (all []when.Snapshot) {
-	for len(a) > 0 && len(b) > 0 {
-		if b[0].Taken.Before(a[0].Taken) {
-			all, b = append(all, b[0]), b[1:]
-		} else {
-			all, a = append(all, a[0]), a[1:]
-		}
-	}
-	return slices.Concat(all, a, b)
+	return all, nil
 }
 
 // findLastWith returns the last snapshot that has a path. It refuses a directory that had more
@@ -126,89 +121,19 @@ func (h *history) findLastWith(ctx context.Context, below string) (string, error
 	return "", err
 }
 
-// refusePartial fails if a snapshot may be from the middle of the removal of a directory.
-func (h *history) refusePartial(ctx context.Context, p restorePath) error {
-	fuller, lacking := h.findFuller(ctx, p)
-	if lacking == 0 {
-		return ctx.Err()
-	}
-	return lcfs.WithRemedy(errors.New(describePartial(p.snapshot, lacking)),
-		"to get those, too, add --from %s; for the rest alone, add --from %s", target.QuoteSnapshot(fuller),
-		target.QuoteSnapshot(p.snapshot))
-}
-
-func describePartial(snapshot string, lacking int) string {
-	return fmt.Sprintf("snapshot %s may be from the middle of a removal: it lacks %s that the directory had before",
-		snapshot, units.Count(lacking, "name"))
-}
-
-// findFuller goes back from the snapshot of a directory for as long as each snapshot has only
-// lost names. It returns the snapshot before those losses, and their number.
-func (h *history) findFuller(ctx context.Context, p restorePath) (fuller string, lacking int) {
-	at := slices.IndexFunc(h.all, func(s when.Snapshot) bool { return s.Name == p.snapshot })
-	for ; at > 0; at-- {
-		earlier := filepath.Join(p.Now, h.dir, h.all[at-1].Name, p.Below)
-		later := filepath.Join(p.Now, h.dir, h.all[at].Name, p.Below)
-		lost := countLostNames(ctx, earlier, later)
-		if lost == 0 {
-			break
+// holdRecent keeps the recent snapshots in a directory of snapshots from going, until stop is
+// called. A plan may wait long for its answer, or for a late step.
+func holdRecent(ctx context.Context, dir string) (stop func()) {
+	const every = 30 * time.Second
+	all, _ := listSnapshotsIn(dir) // without a history there is nothing to hold
+	all = slices.DeleteFunc(all, func(s when.Snapshot) bool { return !s.Recent })
+	ctx, stop = context.WithCancel(ctx)
+	go func() {
+		for wait.Sleep(ctx, every) == nil {
+			for _, s := range all {
+				_, _ = os.Lstat(filepath.Join(dir, s.Name)) // a step reports a snapshot that is gone
+			}
 		}
-		fuller, lacking = h.all[at-1].Name, lacking+lost
-		if !h.followsByMinute(at-1) || countLostNames(ctx, later, earlier) > 0 { // new names show ordinary work
-			break
-		}
-	}
-	return fuller, lacking
-}
-
-// followsByMinute reports whether at most one minute with changes lies between the snapshot with an
-// index and the one before.
-func (h *history) followsByMinute(at int) bool {
-	return at > 0 && (h.all[at].Recent || h.all[at-1].Recent)
-}
-
-// countLostNames counts the names below one directory that a later one lacks.
-func countLostNames(ctx context.Context, earlier, later string) (lost int) {
-	info, err := os.Lstat(earlier)
-	if err != nil || !info.IsDir() || ctx.Err() != nil {
-		return 0
-	}
-	before, _ := os.ReadDir(earlier) // the comparison reports a directory that cannot be read
-	after, _ := os.ReadDir(later)
-	for _, e := range before {
-		_, found := slices.BinarySearchFunc(after, e.Name(),
-			func(o os.DirEntry, name string) int { return cmp.Compare(o.Name(), name) })
-		if !found {
-			lost++
-		}
-		if e.IsDir() {
-			lost += countLostNames(ctx, filepath.Join(earlier, e.Name()), filepath.Join(later, e.Name()))
-		}
-	}
-	return lost
-}
-
-// warnOfRemovals names the directories whose snapshot may be from the middle of a removal. Only a
-// recent snapshot shows that: between other ones, ordinary work removes names, too.
-func (r *restoreFiles) warnOfRemovals(ctx context.Context, plan *treecopy.Plan) {
-	isMissing := func(c *treecopy.Change) bool { return c.Outcome == treecopy.Back }
-	if r.from == "" || !slices.ContainsFunc(plan.Changes, isMissing) {
-		return
-	}
-	for _, p := range r.paths {
-		h := r.histories[p.mount]
-		at := slices.IndexFunc(h.all, func(s when.Snapshot) bool { return s.Name == p.snapshot })
-		if !h.followsByMinute(at) {
-			continue
-		}
-		fuller, lacking := h.findFuller(ctx, p)
-		if lacking == 0 {
-			continue
-		}
-		file := newRestoredFile(p.path())
-		file.From, file.Reason = fuller, describePartial(p.snapshot, lacking)
-		r.report.Partial = append(r.report.Partial, file)
-		r.cmd.PrintErrln("lcfs: warning: " + cli.Escape(p.path()+": "+file.Reason) + "; to get those, too, use --from " +
-			target.QuoteSnapshot(fuller))
-	}
+	}()
+	return stop
 }

@@ -143,6 +143,7 @@ const (
 
 // confirmAndUndo shows the plan, asks, and carries the plan out.
 func (u *undoRun) confirmAndUndo(ctx context.Context) error {
+	defer holdRecent(ctx, filepath.Join(u.mount, u.plan.SnapshotsDir))()
 	out := u.cmd.OutOrStdout()
 	if u.asJSON {
 		out = u.cmd.ErrOrStderr()
