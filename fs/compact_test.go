@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"time"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
@@ -15,9 +16,15 @@ import (
 
 // TestCompaction deletes most of many files that share a chunk. The others move, so that the chunk
 // can go, and stay the same.
-func TestCompaction(t *testing.T) { memnet.Run(t, testCompaction) }
+func TestCompaction(t *testing.T) { memnet.Run(t, func(t *testing.T) { testCompaction(t, 0) }) }
 
-func testCompaction(t *testing.T) {
+// TestCompactionBesideRecent does the same while a recent snapshot has the deleted files. Otherwise
+// the next scheduled snapshot would pin the sparse chunk.
+func TestCompactionBesideRecent(t *testing.T) {
+	memnet.Run(t, func(t *testing.T) { testCompaction(t, 2*time.Minute) })
+}
+
+func testCompaction(t *testing.T, age time.Duration) {
 	cfg := newConfig(t)
 	v := openVolume(t, cfg)
 	waitFor(t, v, true)
@@ -33,6 +40,7 @@ func testCompaction(t *testing.T) {
 		files[i] = a.Ino
 	}
 	must(t, v.Sync(bg))
+	time.Sleep(age)
 	for i := range files {
 		if i%8 != 0 {
 			must(t, v.ops.Unlink(bg, lcfs.RootIno, fmt.Sprint(i)))

@@ -63,8 +63,8 @@ func (r Rule) PeriodStart(t time.Time) (time.Time, bool) {
 	return t, false
 }
 
-// Reach returns the least age of the oldest item that a rule keeps, once it has run for long with an
-// item at the start of each of its shortest periods. A longer period keeps its last item, so its
+// Reach returns the least age of the oldest item that a rule keeps, once it has run for long with
+// an item at the start of each of its shortest periods. A longer period keeps its last item, so its
 // oldest period and its newest one may both add nothing.
 func (r Rule) Reach() (least time.Duration) {
 	lost := 1 // periods

@@ -21,7 +21,8 @@
 //
 // The recent snapshots and those of clean-ups belong to the history, and a directory's list has
 // them. But they are never Latest, and neither Backup nor UTC shows them: a backup would lose its
-// snapshot halfway. An expired recent snapshot is in no list, and is served while the masters keep it.
+// snapshot halfway. An expired recent snapshot is in no list, and is served while the masters keep
+// it.
 //
 // # Nodes
 //

@@ -46,6 +46,16 @@ type temporaryRequest struct {
 	isCleanUp bool // the snapshot to take is that of a clean-up, which any writer may ask for
 }
 
+func newTemporaryRequest(up *wire.Up) temporaryRequest {
+	switch b := up.Body.(type) {
+	case *wire.Up_TakeTemporary:
+		return temporaryRequest{id: up.Id, tag: b.TakeTemporary.GetTag(), take: true}
+	case *wire.Up_TakeCleanUp:
+		return temporaryRequest{id: up.Id, take: true, isCleanUp: true}
+	}
+	return temporaryRequest{id: up.Id, tag: up.GetDropTemporary().GetTag()}
+}
+
 // answerTemporarySnapshots answers requests in order, so that a request that the mount has given up
 // cannot replace the snapshot of a later one. One flush serves them all.
 func (t *mountStream) answerTemporarySnapshots(requests []temporaryRequest) {

@@ -256,8 +256,8 @@ type garbageScan struct {
 }
 
 // nextGarbage returns the next page. In it, the bytes that only recent snapshots keep count as
-// garbage. The live bytes must leave such a chunk as early as without those snapshots: otherwise the
-// next scheduled snapshot would pin all chunks of the last hour, for weeks.
+// garbage. The live bytes must leave such a chunk as early as without those snapshots: otherwise
+// the next scheduled snapshot would pin all chunks of the last hour, for weeks.
 func (d *garbageScan) nextGarbage(v *state.View, pins snapshotPins) (garbage []state.Chunk) {
 	page, why := d.nextPage(v, term.PageSize)
 	if why != byAge {

@@ -102,6 +102,11 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 		"Batches of changes that wait for an answer. On the master that leads.")
 	c.oldest = c.newGauge("lcfs_master_oldest_unsettled_seconds",
 		"Age of the oldest of them. On the master that leads.")
+	c.declareMountCounters()
+	return c
+}
+
+func (c *clusterMetrics) declareMountCounters() {
 	of := " in one mount since this master began to lead, for the " + strconv.Itoa(maxLabelled) +
 		" that were there first; lcfs_cluster_ without mount_ has all."
 	labels := []string{"client", "host", "mount"}
@@ -112,7 +117,6 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c.wrote = c.newCounter("lcfs_cluster_mount_written_bytes_total", "Bytes written"+of, labels...)
 	c.mountErrors = c.newCounter("lcfs_cluster_mount_io_errors_total",
 		"Operations that ended with an input/output error"+of, labels...)
-	return c
 }
 
 // Describe lists all metrics.

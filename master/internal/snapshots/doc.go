@@ -1,6 +1,7 @@
 // Package snapshots manages the snapshots of the volumes during one leader's term. It takes
-// scheduled, recent, manual and temporary snapshots and those of clean-ups, drops the expired and the deleted ones, and frees the
-// data that only they held. Package state defines how a snapshot is stored.
+// scheduled, recent, manual and temporary snapshots and those of clean-ups, drops the expired and
+// the deleted ones, and frees the data that only they held. Package state defines how a snapshot is
+// stored.
 //
 // # Invariants
 //
@@ -37,6 +38,6 @@
 // Start launches one goroutine, which follows the schedule and frees dropped snapshots until the
 // term ends. All requests run in their callers' goroutines, and the log orders their commands. The
 // one lock makes the requests for snapshots take turns, so that their limits are exact.
-// These requests, ListManual and the taking of recent snapshots wait for it, and none holds it while
-// mounts flush.
+// These requests, ListManual and the taking of recent snapshots wait for it, and none holds it
+// while mounts flush.
 package snapshots

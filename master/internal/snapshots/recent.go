@@ -86,8 +86,8 @@ func (m *Manager) isRecentDue(w recentWish, now time.Time) bool {
 	return !minute.Equal(m.minute)
 }
 
-// listUnneeded returns the recent snapshots that go. All but the newest keep are expired: no command
-// chooses them. They stay until they have been neither listed nor read for the time grace.
+// listUnneeded returns the recent snapshots that go. All but the newest keep are expired: no
+// command chooses them. They stay until they have been neither listed nor read for the time grace.
 func listUnneeded(recent []state.Snapshot, keep int, now time.Time, grace time.Duration,
 	lastRead func(snapshot uint64) time.Time) (unneeded []state.Snapshot) {
 	isPast := func(t time.Time) bool { return now.Sub(t).Abs() >= grace } // the clock may be set back

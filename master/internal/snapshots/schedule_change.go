@@ -36,8 +36,8 @@ func formatNumbers(s state.Schedule) map[string]string {
 }
 
 // SetSchedule changes the schedule. The keys recent, hourly, daily and weekly say how many
-// snapshots to keep; dir names the directory that shows them. After recent=0, no recent snapshot can
-// be read. Kinds: Invalid, Unsupported.
+// snapshots to keep; dir names the directory that shows them. After recent=0, no recent snapshot
+// can be read. Kinds: Invalid, Unsupported.
 func (m *Manager) SetSchedule(values map[string]string) error {
 	old, _ := m.readScheduleAndSnapshots()
 	s, err := parseSchedule(old, values)

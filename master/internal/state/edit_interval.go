@@ -135,8 +135,8 @@ func (v *interval) admitRow(s EditSubject, row *EditRow, keySize int) []byte {
 }
 
 // isCreatorsOwn reports whether a transient row is only about files that would have stayed private
-// without the dropped snapshots. Recent snapshots would otherwise fill the interval with the rows of
-// all files that have lived for a minute.
+// without the dropped snapshots. Recent snapshots would otherwise fill the interval with the rows
+// of all files that have lived for a minute.
 func (v *interval) isCreatorsOwn(row *EditRow) bool {
 	mayLackRows := v.totals.Transient >= v.limits.Transient || len(v.totals.Forgotten) > 0
 	if !v.h.m.totals.recent || len(v.dropped) == 0 || mayLackRows {

@@ -236,7 +236,8 @@ func (m *Machine) FinishSweeps(ctx context.Context) error {
 }
 
 // FreezeSnapshots turns the schedule off, and makes the scheduled snapshots and those of clean-ups
-// manual ones, which the leader keeps even on full disks. Like Load, FreezeSnapshots bypasses the log.
+// manual ones, which the leader keeps even on full disks. Like Load, FreezeSnapshots bypasses the
+// log.
 func (m *Machine) FreezeSnapshots() {
 	m.Load(time.Now().UnixNano(), func(l *Loader) {
 		v := &View{&l.t.reader}
