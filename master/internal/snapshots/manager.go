@@ -84,6 +84,9 @@ func (m *Manager) Start() {
 	if m.hasRoot(state.AllVolumes) {
 		m.first = m.Term.Began.Add(firstAfterSoon)
 	}
+	if w := m.readRecentWish(); w.isChanged && !w.hasBase { // an earlier leader may have waited so long
+		m.filled = m.began.Add(-time.Minute)
+	}
 	m.Term.Go(func() {
 		for pause, looked := lookEvery, time.Now(); ; {
 			select {

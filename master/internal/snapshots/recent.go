@@ -60,7 +60,7 @@ func (m *Manager) followRecent(now time.Time) error {
 	if !m.isRecentDue(w, now) || m.crowded.Load() {
 		return nil
 	}
-	m.minute = now.Truncate(m.Minute)
+	m.minute, m.filled = now.Truncate(m.Minute), time.Time{} // if it has to yield, the next one waits
 	_, err := m.takeNamed(lcfs.RecentPrefix+now.Format(bySecond), true, state.AllVolumes,
 		func(name string) state.Command { return &state.TakeRecent{Name: name} })
 	return err
