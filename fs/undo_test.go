@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -122,6 +123,7 @@ func TestUndoBaseWithNewFile(t *testing.T) {
 			if must(l, err); plan.Snapshot != want {
 				l.Errorf("the plan begins at %s, want %s", plan.Snapshot, want)
 			}
+			time.Sleep(time.Minute) // so that the next minute needs no recent snapshot
 		}
 	})
 }
@@ -143,7 +145,9 @@ func TestUndoBase(t *testing.T) {
 			}
 			plan, err := office.PlanUndo(bg, undoplan.Request{Machine: "creator", Since: minute.Format("15:04"),
 				SinceTime: minute, Now: time.Now()})
-			if must(l, err); plan.Snapshot != "early" || len(plan.Items) != 1 || plan.Active != cut {
+			must(l, err)
+			isEarly := plan.Snapshot == "early" || strings.HasPrefix(plan.Snapshot, lcfs.RecentPrefix)
+			if !isEarly || len(plan.Items) != 1 || plan.Active != cut {
 				l.Errorf("cut off: %v; the plan is %+v", cut, plan)
 			}
 		}

@@ -57,6 +57,7 @@ func TestSecondScrub(t *testing.T) { inVirtualTime(t, testSecondScrub) }
 
 func testSecondScrub(t *testing.T) {
 	w := newCheckedCluster(t, 1, 1)
+	setSchedule(t, w.m, map[string]string{"recent": "0"}) // they would keep the damaged chunk
 	id := w.write(100_000, true)
 	w.awaitHealthy(1)
 	w.rotReplica(0, id)

@@ -132,7 +132,7 @@ var meddlingProbes = []string{
 	`get{if_free:true list{ino:$ROOT tree:true}}`, `get{unused:$DIR upgrade:$DIR}`,
 	`set_lock{what:UNLOCK lock{ino:$FILE length:1 owner:$FILE}}`, `set_lock{lock{ino:$DIR length:1 write:true}}`,
 	`cancel_lock{}`, `lease_locks{ino:$FILE}`, `make_room{project:$PROJECT}`, `take_temporary{tag:1}`,
-	`drop_temporary{tag:1}`, `hello{}`, `flush_mounts{}`, `list_edits{named:$FILE}`,
+	`drop_temporary{tag:1}`, `take_clean_up{}`, `hello{}`, `flush_mounts{}`, `list_edits{named:$FILE}`,
 	`command{close_chunk{chunk:$CHUNK}}`, `command{new_range{inodes:1}}`, `command{create_project{}}`,
 	`command{set_project{project:$PROJECT files:1}}`, `command{delete_project{project:$PROJECT}}`,
 	`command{reserve_room{project:$PROJECT need{files:1} want{files:1}}}`,
@@ -224,7 +224,7 @@ func (in *intrusion) ask(up *wire.Up) (d *wire.Down) {
 	switch in.noteFields(up.ProtoReflect()); {
 	case up.GetCommand() != nil:
 		d = g.do(up.GetCommand())
-	case up.GetTakeTemporary() != nil || up.GetFlushMounts() != nil:
+	case up.GetTakeTemporary() != nil || up.GetTakeCleanUp() != nil || up.GetFlushMounts() != nil:
 		for g.say(up); d.GetFlush() == nil; d = g.awaitUnasked() {
 		}
 		d = g.request(&wire.Up{Body: &wire.Up_Flushed{Flushed: &wire.Flushed{Number: d.GetFlush().Number}}})

@@ -3,6 +3,7 @@ package master
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,12 +29,16 @@ type crowdedCluster struct {
 	leader *leader
 	server *fakeServer
 	first  *household
-	copies int64 // further uses of each byte in a new file
+	copies int64         // further uses of each byte in a new file
+	others atomic.Uint64 // bytes of other programs on the disk
 }
 
-func newCrowdedCluster(t *testing.T) *crowdedCluster {
+func newCrowdedCluster(t *testing.T, change ...func(*Config)) *crowdedCluster {
 	cfg := testConfig(t)
 	cfg.Replicas = 1
+	for _, f := range change {
+		f(&cfg)
+	}
 	m, _ := startNew(t, cfg)
 	c := &crowdedCluster{t: t, m: m, leader: m.leading.Load(), server: newServer(t, m, "cs-1", 1)}
 	c.first = newHousehold(t, m, "")
@@ -50,6 +55,7 @@ func (c *crowdedCluster) reportDisk() {
 			}
 		}
 	})
+	free -= min(free, c.others.Load())
 	c.server.usage.Store(&wire.Usage{Capacity: crowdedDisk, Free: free, Disks: 1})
 	time.Sleep(2 * time.Second)
 }
@@ -93,11 +99,23 @@ func (c *crowdedCluster) write(h *household, used uint32) (remove func(), refusa
 	}, 0
 }
 
+// writePatiently asks again while the leader is Busy, as a mount does.
+func (c *crowdedCluster) writePatiently(h *household, used uint32) (remove func(), refusal lcfs.Kind) {
+	c.t.Helper()
+	harness.Await(c.t, "an answer", func() bool {
+		if remove, refusal = c.write(h, used); refusal == lcfs.Busy {
+			c.reportDisk()
+		}
+		return refusal != lcfs.Busy
+	})
+	return remove, refusal
+}
+
 // churn writes a file, has it put into a snapshot, and deletes it, until the volume is refused.
 func (c *crowdedCluster) churn(h *household, used uint32, snapshot state.TakeSnapshot) {
 	c.t.Helper()
 	for i := 0; ; i++ {
-		remove, refusal := c.write(h, used)
+		remove, refusal := c.writePatiently(h, used)
 		if refusal == lcfs.NoSpace && i > 0 {
 			return
 		} else if refusal != 0 || c.leader.replicas.LowOnSpace() {
@@ -242,7 +260,7 @@ func testFurthestBeyondShareIsFirst(t *testing.T) {
 	}
 	c.churn(small, crowdedFile, state.TakeSnapshot{Scope: state.OnlyVolume(small.volume)})
 	for !c.leader.replicas.LowOnSpace() {
-		if _, refusal := c.write(modest, crowdedFile); refusal != 0 {
+		if _, refusal := c.writePatiently(modest, crowdedFile); refusal != 0 {
 			t.Fatalf("a volume within its share gets %v", refusal)
 		}
 	}
@@ -253,6 +271,7 @@ func TestDeletedBytesRefuseNobody(t *testing.T) { inVirtualTime(t, testDeletedBy
 
 func testDeletedBytesRefuseNobody(t *testing.T) {
 	c := newCrowdedCluster(t)
+	setSchedule(t, c.m, map[string]string{"recent": "0"}) // they would keep those bytes
 	remove, refusal := c.write(c.addVolume("ci", 0), crowdedFile)
 	for refusal == 0 {
 		_, refusal = c.write(c.first, crowdedFile)

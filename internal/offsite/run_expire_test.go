@@ -2,9 +2,12 @@ package offsite
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"lcfs/internal/retention"
 	"lcfs/pkg/lcfs"
 )
 
@@ -14,6 +17,41 @@ func (w *world) refusePuts(kind error, accept func(name string) bool) {
 			return kind
 		}
 		return nil
+	}
+}
+
+// TestDefaultReachesFourWeeks looks at each hour of twelve weeks, with runs at several intervals.
+func TestDefaultReachesFourWeeks(t *testing.T) {
+	const day, warmUp = 24, 35 // hours and days; the first week keeps only its last copy
+	start := time.Date(2027, 1, 20, 23, 0, 0, 0, time.UTC)
+	for _, every := range []int{1, 6, day} {
+		var copies []time.Time
+		for hour := range (warmUp + 12*7) * day {
+			now := start.Add(time.Duration(hour) * time.Hour)
+			if hour%every == 0 {
+				copies = append(copies, now)
+				expired := retention.ListExpired(DefaultKeep, copies, func(at time.Time) time.Time { return at })
+				copies = slices.DeleteFunc(copies, func(at time.Time) bool { return slices.Contains(expired, at) })
+			}
+			if age := now.Sub(copies[0]); hour >= warmUp*day && age < 28*day*time.Hour {
+				t.Fatalf("with a run each %d hours, the oldest copy is %v old at %v", every, age, now)
+			}
+		}
+	}
+}
+
+// TestDestinationKeepsItsRule: the default is only for a new destination.
+func TestDestinationKeepsItsRule(t *testing.T) {
+	released := retention.Rule{Last: 3, Daily: 7, Weekly: 4}
+	for first, want := range map[retention.Rule]retention.Rule{{}: DefaultKeep, released: released} {
+		w := newWorld(t)
+		w.config.Claim.Keep = first
+		w.run()
+		w.config.Claim.Keep = retention.Rule{}
+		w.run()
+		if m, err := parseMarker(string(w.bucket.files[markerName].data)); err != nil || m.keep != want {
+			t.Errorf("the destination has the rule %q, want %q: %v", m.keep, want, err)
+		}
 	}
 }
 

@@ -19,7 +19,7 @@ func listSnapshots(t *testing.T, pairs ...string) (all []Snapshot) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, Snapshot{pairs[i], at})
+		all = append(all, Snapshot{Name: pairs[i], Taken: at})
 	}
 	return all
 }
@@ -58,6 +58,19 @@ func TestChooseByTime(t *testing.T) {
 	wantChoices(t, all, Since, map[string]string{"yesterday": "midnight", "2026-12-20": "midnight"})
 	wantChoices(t, all, UpTo, map[string]string{"yesterday": "evening", "2026-12-20": "evening"})
 	wantChoices(t, nil, Since, map[string]string{"latest": "", "2h": "", "name": ""})
+}
+
+// TestBriefIsNeverLatest: only a time or a name chooses a recent snapshot, or that of a clean-up.
+func TestBriefIsNeverLatest(t *testing.T) {
+	all := listSnapshots(t, "hourly", "21 14:00:01", "early", "21 14:07:00", "clean-up", "21 14:10:00",
+		"late", "21 14:29:00")
+	all[1].Recent, all[2].Expires, all[3].Recent = true, now.AddDate(0, 0, 7), true
+	wantChoices(t, all, Since, map[string]string{"latest": "hourly", "14:00": "hourly", "14:07": "early",
+		"5m": "clean-up", "0s": "late", "early": "early"})
+	wantChoices(t, all[1:], Since, map[string]string{"latest": "", "0s": "late"})
+	if _, err := Since("typo", now).Choose(all); err == nil || strings.Contains(err.Error(), "early") {
+		t.Errorf("an unknown name gets %v", err)
+	}
 }
 
 func TestChooseAfterWrongClock(t *testing.T) {

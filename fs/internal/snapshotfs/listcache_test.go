@@ -1,7 +1,9 @@
 package snapshotfs
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -74,6 +76,53 @@ func TestDeleted(t *testing.T) {
 			t.Errorf("who had one that has gone now has %d, %v", number, err)
 		}
 	})
+}
+
+// TestBriefSnapshots has two expired recent snapshots, two listed ones, and that of a clean-up.
+func TestBriefSnapshots(t *testing.T) {
+	tree := newTree(t, &masters{})
+	all := tree.all
+	at := func(minute int) time.Time { return time.Date(2026, 12, 20, 14, minute, 0, 0, time.UTC) }
+	taken := func(name string, minute int, expired bool) *wire.Snapshot {
+		return &wire.Snapshot{Number: uint64(minute), Name: name, Taken: at(minute).UnixNano(), Expired: expired}
+	}
+	cleanUp := taken("clean-up", 5, false)
+	cleanUp.Expires = at(59).UnixNano()
+	all.cache.master = fixed{answer: &wire.Snapshots{Snapshots: []*wire.Snapshot{taken("hourly", 2, false)},
+		Recent:   []*wire.Snapshot{taken("a", 1, true), taken("b", 3, true), taken("c", 4, false), taken("d", 6, false)},
+		CleanUps: []*wire.Snapshot{cleanUp}}}
+	joinNames := func(list []Info, err error) (names string) {
+		for _, i := range list {
+			names += " " + i.Name
+		}
+		return fmt.Sprint(err) + names
+	}
+	for want, got := range map[string]string{
+		"hourly":                  joinNames(all.All(t.Context())),
+		"hourly c clean-up d":     joinNames(all.History(t.Context(), time.Time{}, "")),
+		"a hourly c clean-up d":   joinNames(all.History(t.Context(), at(7), "a")),
+		"hourly b c clean-up d":   joinNames(all.History(t.Context(), at(4), "")),
+		"a hourly b c clean-up d": joinNames(all.History(t.Context(), at(3), "")),
+		"gone":                    joinNames(all.ListGone(t.Context(), []Info{{Number: 1}, {Number: 9, Name: "gone"}})),
+	} {
+		if got != "<nil> "+want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	if _, number, err := tree.LookupLatest(t.Context(), 0); err != nil || number != 2 {
+		t.Errorf("the latest is %d, %v", number, err)
+	}
+	if _, err := all.Find(t.Context(), "a"); err != nil {
+		t.Errorf("an expired snapshot: %v", err)
+	}
+	for _, minute := range []int{3, 5, 6} {
+		if _, err := all.FindUTC(t.Context(), at(minute).Format(utcLayout)); lcfs.KindOf(err) != lcfs.NotFound {
+			t.Errorf("Samba looks for minute %d: %v", minute, err)
+		}
+	}
+	if times, err := all.timesJSON(t.Context()); err != nil || bytes.Count(times, []byte(`":"`)) != 1 {
+		t.Errorf("the times are %s, %v", times, err)
+	}
 }
 
 // TestAskedTogether has many look for the name of the snapshots at once, as every look-up of a name

@@ -130,3 +130,18 @@ func TestFillingEndsLate(t *testing.T) {
 		}
 	}
 }
+
+// TestRecentBytesFillNothing has disks that are 90 % full, and two replicas of each chunk.
+func TestRecentBytesFillNothing(t *testing.T) {
+	for recent, wantsCall := range map[int64]bool{0: true, 60: true, 90: false, 5000: false} {
+		calls := listCalls(func(d *diagnosis) {
+			for i := range d.Chunkservers {
+				d.Chunkservers[i].Used, d.Chunkservers[i].Capacity = 900, 1000
+			}
+			d.Snapshots = status.Snapshots{Bytes: 5000, RecentBytes: recent, RecentYield: true}
+		})
+		if (len(calls) > 0) != wantsCall {
+			t.Errorf("with %d bytes in recent snapshots: %v", recent, calls)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/internal/units"
 	"lcfs/master/internal/state"
 )
 
@@ -67,7 +68,7 @@ func (k *keeping) times(in *time.Location) (out []string) {
 }
 
 // TestMonths keeps the schedule that a cluster has of itself for two months, with a leader that
-// changes every few hours: there is the last of each of 24 hours, 7 days and 4 weeks.
+// changes every few hours: there is the last of each of 24 hours, 7 days and 6 weeks.
 func TestMonths(t *testing.T) {
 	in := time.UTC
 	start := at(t, in, "2026-10-01 09:20")
@@ -86,13 +87,27 @@ func TestMonths(t *testing.T) {
 	if hours := int(now.Sub(start).Hours()) + 1; taken != hours {
 		t.Errorf("%d were taken in %d hours", taken, hours)
 	}
-	want := []string{"2026-11-29 23:00 UTC", "2026-12-06 23:00 UTC", "2026-12-13 23:00 UTC", "2026-12-14 23:00 UTC",
+	want := []string{"2026-11-15 23:00 UTC", "2026-11-22 23:00 UTC",
+		"2026-11-29 23:00 UTC", "2026-12-06 23:00 UTC", "2026-12-13 23:00 UTC", "2026-12-14 23:00 UTC",
 		"2026-12-15 23:00 UTC", "2026-12-16 23:00 UTC", "2026-12-17 23:00 UTC", "2026-12-18 23:00 UTC"}
 	for hour := at(t, in, "2026-12-19 15:00"); !hour.After(now); hour = hour.Add(time.Hour) {
 		want = append(want, hour.Format(form))
 	}
 	if got := k.times(in); !slices.Equal(got, want) {
 		t.Errorf("there are\n%q, want\n%q", got, want)
+	}
+}
+
+// TestDefaultReachesFourWeeks looks at each hour of twelve weeks, in which summer time begins.
+func TestDefaultReachesFourWeeks(t *testing.T) {
+	const reach, warmUp = 28 * units.Day, 35 * units.Day // the first week keeps only its last snapshot
+	start := at(t, zone(t, "Europe/Berlin"), "2027-01-20 09:00")
+	k := &keeping{Schedule: state.DefaultSchedule, first: start}
+	for now := start; now.Sub(start) < warmUp+12*7*units.Day; now = now.Add(time.Hour) {
+		k.look(now)
+		if age := now.Sub(time.Unix(0, k.list[0].Taken)); now.Sub(start) >= warmUp && age < reach {
+			t.Fatalf("at %v, the oldest snapshot is %v old", now, age)
+		}
 	}
 }
 

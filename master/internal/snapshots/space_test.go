@@ -13,6 +13,7 @@ import (
 type lowRoom struct{ refilling bool }
 
 func (lowRoom) LowOnSpace() bool  { return true }
+func (lowRoom) IsCrowded() bool   { return true }
 func (lowRoom) Erasing() bool     { return false }
 func (lowRoom) Pinned() int64     { return 0 }
 func (r lowRoom) Refilling() bool { return r.refilling }
@@ -30,7 +31,9 @@ func TestRefillSparesSnapshots(t *testing.T) {
 		{refilling: true},
 		{refilling: true, refused: true, short: true},
 	} {
-		m := New(Config{Term: term.New(t.Context(), term.Config{State: machine, Log: log}), Room: lowRoom{c.refilling}})
+		never := func() bool { return false }
+		m := New(Config{Term: term.New(t.Context(), term.Config{State: machine, Log: log}), Room: lowRoom{c.refilling},
+			IsMasterCrowded: never, IsMasterShort: never})
 		m.refused.Store(c.refused)
 		if err := m.makeRoom(time.Now()); err != nil || m.short.IsZero() == c.short {
 			t.Errorf("%+v: short since %v, %v", c, m.short, err)

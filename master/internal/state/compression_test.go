@@ -8,10 +8,11 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// allowSlots lets the workload of an odd seed compress extents from now on.
+// allowSlots lets the workload of an odd seed compress extents from now on, and take all kinds of
+// snapshots.
 func (w *workload) allowSlots(seed uint64) {
 	if seed%2 == 1 {
-		w.mustApply(RaiseTo(WithTouches))
+		w.mustApply(RaiseTo(NewestVersion))
 		w.open = Chunk{} // the command has closed it
 		w.compressMostExtents()
 	}

@@ -67,7 +67,7 @@ func (w *editors) creatorOf(ino lcfs.Ino) MachineID {
 }
 
 func (w *editors) takeSnapshot(scope Scope) uint64 {
-	r := w.mustApply(&TakeSnapshot{Name: fmt.Sprint(len(w.log)), Scope: scope})
+	r := w.mustApply(w.chooseTaking(scope))
 	if scope.Includes(w.machines[0].Number) {
 		w.taken[w.m.totals.Latest] = inc<<48 | r.Index
 	}
@@ -198,7 +198,8 @@ func (w *editors) checkSince(snapshot uint64) {
 		touched := map[lcfs.Ino]bool{}
 		for i, e := range diary {
 			touched[e.Ino] = touched[e.Ino] || e.Machine != w.creatorOf(e.Ino)
-			due := touched[e.Ino] || v.hasNameInSnapshot(snapshot, e.Ino)
+			isShared := touched[e.Ino] && !w.isOwnAndGone(e)
+			due := isShared || v.hasNameInSnapshot(snapshot, e.Ino)
 			if due && !slices.Contains(listed, e) && !isSuperseded(diary, i) {
 				w.t.Fatalf("%+v is missing since snapshot %d", e, snapshot)
 			}
@@ -207,6 +208,12 @@ func (w *editors) checkSince(snapshot uint64) {
 			}
 		}
 	})
+}
+
+// isOwnAndGone reports whether an edit is the creator's change of an inode that has no name any
+// more. That edit may go with a snapshot, even if others have changed the inode's names.
+func (w *editors) isOwnAndGone(e subjectEdit) bool {
+	return e.Machine == w.creatorOf(e.Ino) && e.subject.Name == "" && w.now.inodes[e.Ino].Nlink == 0
 }
 
 // isSuperseded reports whether entry i of a diary is repeated, cancelled, or in a full row.

@@ -67,7 +67,8 @@ func TestGolden(t *testing.T) {
 		&entry{Time: 1, Cmd: &TrimReplica{Chunk: 1, Server: "cs1", Epoch: 2, Proven: []Proof{{"cs2", 3}}}},
 		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2, Shard: 3, Code: code}},
 		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2}},
-	}, slices.Concat(projectRecords(), backupRecords(), metadataRecords(), volumeRecords(), editRecords())...) {
+	}, slices.Concat(projectRecords(), backupRecords(), metadataRecords(), volumeRecords(), editRecords(),
+		recentRecords())...) {
 		fmt.Fprintf(&out, "%T %x\n", r, encodeRecord(nil, r))
 	}
 	path := filepath.Join("testdata", "rows.golden")

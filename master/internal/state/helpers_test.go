@@ -129,6 +129,10 @@ func describeRow(key, val []byte) string {
 		return fmt.Sprintf("token %c", key[1])
 	case tKeyring:
 		return fmt.Sprintf("keyring %d", mustParse(key, val, parseRecord[Keyring]).Serial)
+	case tSnapshot:
+		return describeSnapshot(mustParse(key, val, parseRecord[Snapshot]))
+	case tSchedule:
+		return fmt.Sprintf("schedule %+v", mustParse(key, val, parseRecord[Schedule]))
 	case tProject:
 		return describeProject(mustParse(key, val, parseRecord[Project]))
 	case tReservation:

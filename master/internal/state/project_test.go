@@ -436,7 +436,7 @@ func (w *tenants) randomLeaderCommand() {
 			w.t.Fatalf("entry %d: %s is %v now; stale: %d", len(w.log), describeReservation(r), got, stale)
 		}
 	case n < 29:
-		w.applyLeaderCommand(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
+		w.applyLeaderCommand(w.chooseTaking(AllVolumes))
 	case n < 32 && w.m.totals.Latest != 0:
 		w.applyLeaderCommand(&DropSnapshot{w.m.totals.Latest})
 	case n < 36:

@@ -66,7 +66,11 @@ func TestReleasedStores(t *testing.T) {
 			}
 			checkState(t, opened)
 			checkReleasedFacts(t, opened, format)
+			before := readSchedule(opened)
 			applyNext(t, opened, &RaiseClusterVersion{NewestVersion})
+			if after := readSchedule(opened); after != before || format == touchesFormat && after.Weekly != 4 {
+				t.Errorf("the upgrade turns the schedule %+v into %+v", before, after)
+			}
 			sweepAll(t, opened)
 			for applyNext(t, opened, &CountMetadata{}).More {
 			}

@@ -223,6 +223,8 @@ func (s *scripter) parseCommand(f, rest []string) Command {
 		return s.parseExpire(f, num("late"))
 	case "sweep":
 		return &Sweep{}
+	case "snapshot":
+		return s.parseSnapshotCommand(f)
 	case "shard", "spare", "adopt":
 		return s.shardCommand(f, opt, num)
 	}

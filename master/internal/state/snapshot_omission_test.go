@@ -77,7 +77,7 @@ func (w *lackWorkload) takeSnapshot() {
 		}
 		walk(lcfs.RootIno, false)
 	})
-	w.mustApply(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
+	w.mustApply(w.chooseTaking(AllVolumes))
 	w.copies[w.m.totals.Latest] = c
 }
 

@@ -162,7 +162,7 @@ func (w *workload) randomSnapshotStep(taken map[uint64]map[string]string) {
 	numbers := slices.Sorted(maps.Keys(taken))
 	switch n := w.rnd.IntN(10); {
 	case n < 4:
-		w.mustApply(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
+		w.mustApply(w.chooseTaking(AllVolumes))
 		taken[w.m.totals.Latest] = w.content()
 	case n < 6 && len(numbers) > 0:
 		n := numbers[w.rnd.IntN(len(numbers))]

@@ -152,7 +152,7 @@ func (w *neighbours) doChore() {
 	case 0, 5:
 		scope := OnlyVolume(oneOf(w.tenants, w.all).Number)
 		scope = oneOf(w.tenants, []Scope{AllVolumes, scope, scope})
-		w.mustApply(&TakeSnapshot{Name: fmt.Sprint(len(w.log)), Scope: scope})
+		w.mustApply(w.chooseTaking(scope))
 		for _, g := range w.all {
 			if scope.Includes(g.Number) {
 				g.past[w.m.totals.Latest] = w.describeFiles(g, g, w.m.totals.Latest)

@@ -1,0 +1,241 @@
+package master
+
+import (
+	"os"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/internal/units"
+	"lcfs/master/internal/snapshots"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/fault"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+	"lcfs/test/harness"
+)
+
+// proposeAged proposes a command as if it were old.
+func (c *crowdedCluster) proposeAged(age time.Duration, command state.Command) {
+	entry := mustGet(state.Encode(time.Now().Add(-age).UnixNano(), command))
+	if err := mustGet(c.m.self.Node.Propose(c.t.Context(), entry)).(*state.Result).Err(); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// keepIn has a new snapshot keep so many bytes of the first volume that dropping it is worthwhile.
+func (c *crowdedCluster) keepIn(snapshot state.Command) {
+	removeOne, removeOther := c.mustWrite(c.first), c.mustWrite(c.first)
+	mustGet(c.leader.settle(snapshot))
+	removeOne()
+	removeOther()
+}
+
+func (c *crowdedCluster) mustWrite(h *household) (remove func()) {
+	c.t.Helper()
+	remove, refusal := c.writePatiently(h, crowdedFile)
+	if refusal != 0 {
+		c.t.Fatalf("a write gets %v beside %d recent snapshots", refusal, len(listRecent(c.m)))
+	}
+	return remove
+}
+
+// overwrite replaces a file so many times, and calls check each time.
+func (c *crowdedCluster) overwrite(h *household, times int, check func()) {
+	for range times {
+		c.mustWrite(h)()
+		check()
+	}
+}
+
+// TestRecentYieldFirst has a database write twice as much as the disk holds. Then its files grow,
+// until the hourly snapshot has to go, too.
+func TestRecentYieldFirst(t *testing.T) {
+	t.Parallel()
+	for _, volume := range []string{"first", "further"} {
+		runCase(t, volume, func(t *testing.T) {
+			c := newCrowdedCluster(t, withMinute(2*time.Second))
+			c.keepIn(&state.TakeSnapshot{Name: "hourly", Scheduled: true})
+			writer := c.first
+			if volume == "further" {
+				writer = c.addVolume("db", 100<<20)
+			}
+			var most int64
+			hasYielded := false
+			c.overwrite(writer, 2*crowdedDisk/crowdedFile, func() {
+				s := c.leader.reporter.Status()
+				most, hasYielded = max(most, s.Snapshots.RecentBytes), hasYielded || s.Snapshots.RecentYield
+				if s.Snapshots.Total != 1 || slices.ContainsFunc(s.Reasons, status.Reason.CallsForHelp) {
+					t.Fatalf("the status has %+v and %+v", s.Snapshots, s.Reasons)
+				}
+			})
+			if most < crowdedDisk/2 || !hasYielded {
+				t.Fatalf("the recent snapshots had at most %d MiB; they have yielded: %v", most>>20, hasYielded)
+			}
+			if volume == "first" {
+				c.growUntilHourlyGoes()
+			}
+		})
+	}
+}
+
+func (c *crowdedCluster) growUntilHourlyGoes() {
+	left := make(chan int, 1)
+	go func() {
+		for c.t.Context().Err() == nil && c.leader.snapshots.Yielded().Count == 0 {
+			time.Sleep(200 * time.Millisecond) // the leader looks once a second
+		}
+		left <- len(listRecent(c.m))
+	}()
+	for !c.leader.replicas.LowOnSpace() || len(listRecent(c.m)) > 0 {
+		c.mustWrite(c.first)
+	}
+	harness.Await(c.t, "the hourly snapshot to go", func() bool { return len(left) > 0 })
+	if n := <-left; n > 0 {
+		c.t.Errorf("the hourly snapshot goes before %d recent ones", n)
+	}
+}
+
+// TestRecentYieldAtOnce has another program take all free room within a moment.
+func TestRecentYieldAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, volume := range []string{"first", "further"} {
+		runCase(t, volume, func(t *testing.T) {
+			c := newCrowdedCluster(t, withMinute(2*time.Second))
+			c.keepIn(&state.TakeSnapshot{Name: "hourly", Scheduled: true})
+			writer, room := c.first, uint64(0)
+			if volume == "further" { // is beyond its share, which stops it earlier
+				writer, room = c.addVolume("db", 10<<20), 700<<20
+				c.mustWrite(writer)
+			}
+			c.overwrite(c.first, 20, func() {})
+			c.reportDisk()
+			c.others.Store(c.server.usage.Load().Free - room)
+			c.reportDisk()
+			c.mustWrite(writer)
+			c.reportDisk()
+			time.Sleep(time.Minute)
+			if !slices.Contains(snapshotNames(c.m), "hourly") {
+				t.Error("the hourly snapshot has gone, too")
+			}
+		})
+	}
+}
+
+// TestRecentYieldOnFullMaster has the disk of the masters' state get full for some seconds.
+func TestRecentYieldOnFullMaster(t *testing.T) { inVirtualTime(t, testRecentYieldOnFullMaster) }
+
+func testRecentYieldOnFullMaster(t *testing.T) {
+	faults := new(fault.Set)
+	c := newCrowdedCluster(t, withMinute(time.Second), func(c *Config) { c.Fault = faults })
+	mustGet(c.leader.settle(&state.TakeSnapshot{Name: "hourly", Scheduled: true}))
+	c.changeFor(10)
+	for i := range 4 { // about a second each
+		faults.Fail("state.checkpoint", faults.Hits("state.checkpoint")+i+1,
+			&os.PathError{Op: "write", Path: "state", Err: syscall.ENOSPC})
+	}
+	mustGet(c.leader.settle(&state.CloseChunk{Chunk: 1})) // something to write
+	harness.Await(t, "the recent snapshots to go", func() bool { return len(listRecent(c.m)) == 0 })
+	harness.Await(t, "room", func() bool { return !c.m.self.State.IsFull() })
+	if !slices.Contains(snapshotNames(c.m), "hourly") {
+		t.Error("the hourly snapshot has gone, too")
+	}
+}
+
+// TestRecentFillNoLimit has a volume overwrite five times its limit for snapshots. It then deletes
+// files that the hourly snapshot has, too.
+func TestRecentFillNoLimit(t *testing.T) { inVirtualTime(t, testRecentFillNoLimit) }
+
+func testRecentFillNoLimit(t *testing.T) {
+	c := newCrowdedCluster(t, withMinute(time.Second))
+	h := c.addVolume("db", 1<<30)
+	c.set(h, &wire.SetVolumeRequest{SnapshotLimit: new(int64(100 << 20))})
+	old := []func(){c.mustWrite(h), c.mustWrite(h)}
+	mustGet(c.leader.settle(&state.TakeSnapshot{Name: "hourly", Scheduled: true}))
+	c.overwrite(h, 9, func() {})
+	expect := func(counted int64, want lcfs.Kind) {
+		t.Helper()
+		s := c.leader.reporter.Status()
+		if s.Volumes[0].SnapshotBytes.Used != counted || s.Snapshots.RecentBytes != 9*crowdedFile {
+			t.Errorf("the status has %+v and %+v, want %d", s.Volumes[0].SnapshotBytes, s.Snapshots, counted)
+		}
+		name, err := c.leader.snapshots.TakeTemporary(t.Context(), state.OnlyVolume(h.volume), h.sid, 1)
+		if lcfs.KindOf(err) != want {
+			t.Errorf("a clone's snapshot gets %v", err)
+		}
+		if err == nil && c.leader.snapshots.Delete("db/"+name) != nil {
+			t.Errorf("the snapshot %s stays", name)
+		}
+	}
+	expect(0, 0)
+	for _, remove := range old {
+		remove()
+	}
+	expect(2*crowdedFile, lcfs.Limit)
+}
+
+// TestCleanUpStaysSevenDays fills the disk, so that all other snapshots go.
+func TestCleanUpStaysSevenDays(t *testing.T) { inVirtualTime(t, testCleanUpStaysSevenDays) }
+
+func testCleanUpStaysSevenDays(t *testing.T) {
+	c := newCrowdedCluster(t)
+	c.keepIn(&state.TakeCleanUp{Name: "new"})
+	c.keepIn(&state.TakeSnapshot{Name: "hourly", Scheduled: true})
+	c.proposeAged(7*units.Day-2*time.Minute, &state.TakeCleanUp{Name: "old"})
+	c.others.Store(crowdedDisk)
+	c.reportDisk()
+	time.Sleep(110 * time.Second)
+	wantSnapshots(t, c.m, "new", "old")
+	if d := c.first.openChunk(); lcfs.Kind(d.Kind) != lcfs.NoSpace {
+		t.Errorf("a write on the full disk gets %v", d)
+	}
+	time.Sleep(10 * time.Second)
+	wantSnapshots(t, c.m, "new")
+	if _, err := c.leader.snapshots.TakeCleanUp(state.OnlyVolume(lcfs.FirstVolume)); err != nil {
+		t.Errorf("a clean-up on the full disk gets %v", err)
+	}
+}
+
+// TestHundredCleanUps has a further volume that is beyond its limit for snapshots.
+func TestHundredCleanUps(t *testing.T) { inVirtualTime(t, testHundredCleanUps) }
+
+func testHundredCleanUps(t *testing.T) {
+	c := newCrowdedCluster(t)
+	h := c.addVolume("laptop", 1<<30)
+	c.set(h, &wire.SetVolumeRequest{SnapshotLimit: new(int64(1))})
+	own, remove := state.OnlyVolume(h.volume), c.mustWrite(h)
+	taken, err := 0, error(nil)
+	for ; err == nil; taken++ {
+		if _, err = c.leader.snapshots.TakeCleanUp(own); taken == 0 {
+			remove()
+		}
+		time.Sleep(500 * time.Millisecond) // so that some have the same time
+	}
+	if all := h.snapshots(); len(all.CleanUps) < 100 || len(all.Snapshots) > 0 || lcfs.KindOf(err) != lcfs.Limit {
+		t.Errorf("after %d clean-ups and %d others: %v", len(all.CleanUps), len(all.Snapshots), err)
+	}
+	if seen := c.first.snapshots().CleanUps; len(seen) > 0 {
+		t.Errorf("another volume lists %d of them", len(seen))
+	}
+	c.set(h, &wire.SetVolumeRequest{SnapshotLimit: new(int64(0))})
+	if _, _, err := c.leader.snapshots.Take(t.Context(), snapshots.Taker{}, own, "mine"); err != nil {
+		t.Errorf("a manual snapshot gets %v", err)
+	}
+}
+
+// TestCleanUpRight: each writer may take the snapshot of a clean-up, and no reader.
+func TestCleanUpRight(t *testing.T) { inVirtualTime(t, testCleanUpRight) }
+
+func testCleanUpRight(t *testing.T) {
+	m, k, owner := startWithVolume(t)
+	member, _ := inviteMember(t, m, k, owner)
+	reader := projectMount{newMount(t, m), owner}
+	reader.helloWith(owner, &wire.Hello{ReadOnly: true})
+	take := &wire.Up{Body: &wire.Up_TakeCleanUp{TakeCleanUp: &wire.TakeCleanUp{}}}
+	reader.wantAnswer(take, lcfs.NotPermitted)
+	wantSnapshots(t, m)
+	name := newProjectMount(t, m, member).request(take).GetTemporary()
+	wantSnapshots(t, m, name)
+}
