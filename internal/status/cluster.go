@@ -235,6 +235,8 @@ type Snapshots struct {
 	// Total does not include Recent.
 	Recent      int   `json:"recent,omitempty"`
 	RecentBytes int64 `json:"recent_bytes,omitempty"`
+	// RecentGarbage is Garbage for the chunks that go with the recent snapshots.
+	RecentGarbage int64 `json:"recent_garbage,omitempty"`
 	// RecentYield says that the recent snapshots give way, as room is short.
 	RecentYield bool `json:"recent_yield,omitempty"`
 	// Protected counts the scheduled snapshots that the setting protect covers.

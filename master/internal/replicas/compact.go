@@ -186,8 +186,7 @@ const deadPages, noPages = 8, 100
 func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.Time) (ids []lcfs.ChunkID) {
 	m := d.c.m
 	if tight != d.tight || d.isOver() {
-		m.term.View(func(v *state.View) { d.chunkScan = newGarbageScan(v, tight) })
-		d.tight, d.pinned, d.waiting, d.byVolume = tight, 0, 0, map[lcfs.VolumeNumber]int64{}
+		m.term.View(func(v *state.View) { d.begin(v, tight) })
 	}
 	var best []*state.Chunk
 	servers, mounted := m.recentSurvey(), m.mounts.WithWriters()
@@ -253,6 +252,9 @@ type garbageScan struct {
 	live    int64 // upper bound of the live bytes in each chunk chosen last
 
 	byVolume map[lcfs.VolumeNumber]int64 // see Share.Garbage
+
+	oldestRecent int64 // the time of that snapshot
+	ofRecent     int64 // see RecentGarbage
 }
 
 // nextGarbage returns the next page. In it, the bytes that only recent snapshots keep count as
@@ -260,10 +262,14 @@ type garbageScan struct {
 // the next scheduled snapshot would pin all chunks of the last hour, for weeks.
 func (d *garbageScan) nextGarbage(v *state.View, pins snapshotPins) (garbage []state.Chunk) {
 	page, why := d.nextPage(v, term.PageSize)
+	isEmptied := func(c state.Chunk) bool { return c.Live == 0 && c.Kept > 0 && c.Changed > d.oldestRecent }
 	if why != byAge {
-		return page
+		return slices.DeleteFunc(page, isEmptied)
 	}
 	for _, c := range page {
+		if isEmptied(c) {
+			d.ofRecent += max(0, c.Dead())
+		}
 		isInClass := isWorthCompacting(&c, d.tight)
 		c.Kept = 0
 		isUnpinned, _ := pins.compactionFrees(&c)
@@ -274,10 +280,21 @@ func (d *garbageScan) nextGarbage(v *state.View, pins snapshotPins) (garbage []s
 	return garbage
 }
 
+// begin begins a scan.
+func (d *garbageScan) begin(v *state.View, tight bool) {
+	*d = garbageScan{c: d.c, chunkScan: newGarbageScan(v, tight), tight: tight,
+		byVolume: map[lcfs.VolumeNumber]int64{}, oldestRecent: math.MaxInt64}
+	all := v.Snapshots()
+	if at := slices.IndexFunc(all, func(s state.Snapshot) bool { return s.Recent }); at >= 0 {
+		d.oldestRecent, d.lists = all[at].Taken, append(d.lists, listOfNewestChunks(v))
+	}
+}
+
 // publishCounts publishes the counts of a complete scan.
 func (d *garbageScan) publishCounts() {
 	d.c.m.pinned.Store(d.pinned)
 	d.c.m.waiting.Store(d.waiting)
+	d.c.m.recentGarbage.Store(d.ofRecent)
 	d.c.m.garbageOf.Store(new(d.byVolume))
 }
 

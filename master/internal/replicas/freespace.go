@@ -61,6 +61,10 @@ func (m *Manager) Pinned() int64 { return m.pinned.Load() }
 // snapshots go.
 func (m *Manager) Waiting() int64 { return m.waiting.Load() }
 
+// RecentGarbage returns the bytes of garbage that go with the recent snapshots, about: those in the
+// chunks of their time that no file uses. Waiting and the shares leave these out.
+func (m *Manager) RecentGarbage() int64 { return m.recentGarbage.Load() }
+
 // snapshotPins says how snapshots limit compaction. If a chunk was closed before a snapshot was
 // taken, the snapshot has its files, too. Resealing them elsewhere stores them twice, until the old
 // chunk goes with the last such snapshot. That limits compaction only if space is tight. Recent

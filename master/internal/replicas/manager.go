@@ -65,9 +65,10 @@ type Manager struct {
 
 	snapshots Snapshots
 
-	damaged atomic.Int64 // chunks without an intact replica, as far as repair has scanned
-	pinned  atomic.Int64 // see Pinned; as of the compactor's last complete scan
-	waiting atomic.Int64 // see Waiting; as of the same scan
+	damaged       atomic.Int64 // chunks without an intact replica, as far as repair has scanned
+	pinned        atomic.Int64 // see Pinned; as of the compactor's last complete scan
+	waiting       atomic.Int64 // see Waiting; as of the same scan
+	recentGarbage atomic.Int64 // see RecentGarbage
 
 	garbageOf   atomic.Pointer[map[lcfs.VolumeNumber]int64] // see Share.Garbage; as of the same scan
 	unstored    atomic.Pointer[map[lcfs.VolumeNumber]int64] // see countUnstoredBytes

@@ -124,8 +124,5 @@ func newGarbageScan(v *state.View, tight bool) chunkScan {
 	if tight {
 		lists = append(lists, listOfClass(byDead, state.ClassPartlyDead))
 	}
-	if slices.ContainsFunc(v.Snapshots(), func(s state.Snapshot) bool { return s.Recent }) {
-		lists = append(lists, listOfNewestChunks(v))
-	}
 	return chunkScan{lists: lists}
 }

@@ -85,7 +85,7 @@ func measureRecentShare(s *status.Cluster) float64 {
 
 // estimateRecentOnDisks returns the bytes of the recent snapshots, with their replicas.
 func estimateRecentOnDisks(s *status.Cluster) int64 {
-	return s.Snapshots.RecentBytes * int64(min(s.Chunks.Wanted, len(s.Chunkservers)))
+	return (s.Snapshots.RecentBytes + s.Snapshots.RecentGarbage) * int64(min(s.Chunks.Wanted, len(s.Chunkservers)))
 }
 
 // checkFillingServers reports the chunkservers that are nearly full, and the single disks that are

@@ -164,7 +164,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	if _, restored := r.Snapshots.CountYielding(); restored > 0 && r.Replicas.LowOnSpace() {
 		d.restoredAtRisk = restored
 	}
-	s.Snapshots.Garbage = r.Replicas.Waiting()
+	s.Snapshots.Garbage, s.Snapshots.RecentGarbage = r.Replicas.Waiting(), r.Replicas.RecentGarbage()
 	d.backups, d.damagedSnapshots = r.describeBackups(&s.Backups), r.Replicas.DamagedSnapshots()
 	if s.Coding.Chunks > 0 {
 		d.oldMounts = r.Mounts.WithoutShards()

@@ -39,6 +39,9 @@ func (s *statusReport) printRecentSnapshots(w io.Writer) {
 		return
 	}
 	fmt.Fprintf(w, "recent snapshots: %d, holding %s", s.Snapshots.Recent, cli.Size(uint64(s.Snapshots.RecentBytes)))
+	if s.Snapshots.RecentGarbage > 0 {
+		fmt.Fprintf(w, " and %s of garbage", cli.Size(uint64(s.Snapshots.RecentGarbage)))
+	}
 	if s.Snapshots.RecentYield {
 		fmt.Fprint(w, "; they give way, as room is short")
 	}
