@@ -2,16 +2,12 @@ package fs
 
 import (
 	"context"
-	"errors"
 	"slices"
-
-	"golang.org/x/sync/errgroup"
 
 	"lcfs/fs/internal/aside"
 	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/metadata"
-	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
 )
@@ -19,11 +15,8 @@ import (
 // FindOpenFiles returns a machine for each of the inodes that is open. It serves 'lcfs clean-up',
 // and may change in any release.
 func (v *Volume) FindOpenFiles(ctx context.Context, numbers []uint64) (map[uint64]string, error) {
-	inos, open := make([]lcfs.Ino, len(numbers)), map[uint64]string{}
-	for i, n := range numbers {
-		inos[i] = lcfs.Ino(n)
-	}
-	found, err := v.findOpenInodes(ctx, inos)
+	open := map[uint64]string{}
+	found, err := v.findOpenInodes(ctx, listInos(numbers))
 	for ino, machine := range found {
 		open[uint64(ino)] = machine
 	}
@@ -44,50 +37,52 @@ func (v *Volume) NameMachine(ctx context.Context) (string, error) {
 // JudgeAside returns one page of verdicts. It serves 'lcfs clean-up', and may change in any
 // release.
 func (v *Volume) JudgeAside(ctx context.Context, q undoplan.AsideRequest) (*undoplan.AsidePage, error) {
-	r := resumption{snapshot: q.Snapshot}
-	return readWithSnapshots(ctx, v, r, func(all []SnapshotInfo) (_ *undoplan.AsidePage, err error) {
+	return readWithSnapshots(ctx, v, resumption{}, func(all []SnapshotInfo) (_ *undoplan.AsidePage, err error) {
 		cfg := v.prepareAside(q, all, v.newEditReader())
 		if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {
 			return nil, err
 		}
-		return aside.Judge(ctx, cfg)
+		page, err := aside.Judge(ctx, cfg)
+		if err == nil && q.Machine != "" && !q.SkipsSearch {
+			page.Loss = "this lcfs is older than the mount, and takes no snapshot first; use the mount's version"
+		}
+		return page, err
 	})
 }
 
-func (v *Volume) prepareAside(q undoplan.AsideRequest, all []SnapshotInfo, r *edits.Reader) aside.Config {
+// prepareAside leaves out the brief snapshots, so that no verdict changes when they expire.
+func (v *Volume) prepareAside(q undoplan.AsideRequest, history []SnapshotInfo, r *edits.Reader) aside.Config {
+	all := slices.DeleteFunc(slices.Clone(history), SnapshotInfo.IsBrief)
 	return aside.Config{AsideRequest: q, Present: v.ops, Top: v.top, Snapshots: all, Edits: r,
 		FindOpen:     v.findOpenInodes,
 		OpenSnapshot: func(ctx context.Context, i int) (diff.Moment, error) { return v.openTree(ctx, all[i].Number) },
 		SameContent: func(ctx context.Context, i int, was, is Attr) (bool, error) {
 			return v.hasSameContent(ctx, [2]uint64{all[i].Number, 0}, [2]Attr{was, is})
-		},
-		CanRead: func(ctx context.Context, i int, files []Attr) (bool, error) {
-			return v.canRead(ctx, all[i].Number, files)
 		}}
 }
 
-// canRead implements aside.Config.CanRead.
-func (v *Volume) canRead(ctx context.Context, snapshot uint64, files []Attr) (bool, error) {
-	const atOnce = 16
-	s, err := v.snapshots.FindByNumber(ctx, snapshot)
+// FindSavedVersions returns the versions that a snapshot has of some inodes. An inode gets the zero
+// Version if it is damaged, or if the snapshot lacks its project. The method serves
+// 'lcfs clean-up', and may change in any release.
+func (v *Volume) FindSavedVersions(ctx context.Context, q undoplan.SavedRequest) (map[uint64]undoplan.Version, error) {
+	s, err := v.snapshots.Find(ctx, q.Snapshot)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	readers, ctx := errgroup.WithContext(ctx)
-	readers.SetLimit(atOnce)
-	for _, a := range files {
-		readers.Go(func() error { return readUnshared(ctx, contentSource{snapshotfs.MetadataOf(s), s}, v.db, a) })
+	saved := map[uint64]undoplan.Version{}
+	attrs, err := diff.ReadAttrsDespite(ctx, s, listInos(q.Inos), aside.IsUnreadable,
+		func(ino lcfs.Ino, _ error) { saved[uint64(ino)] = undoplan.Version{} })
+	for ino, a := range attrs {
+		saved[uint64(ino)] = aside.VersionOf(a)
 	}
-	err = readers.Wait()
-	var e *lcfs.Error
-	switch kind := lcfs.KindOf(err); {
-	case kind == lcfs.Corrupt || kind == lcfs.IO:
-		return false, nil
-	case kind == lcfs.Unavailable && errors.As(err, &e) && e.Ino != 0:
-		return false, lcfs.Errorf("read a snapshot", kind, "no chunkserver delivers a version that the damage has replaced").
-			WithRemedy("bring back the chunkservers as 'lcfs status' says, and run the command again")
+	return saved, err
+}
+
+func listInos(numbers []uint64) (inos []lcfs.Ino) {
+	for _, n := range numbers {
+		inos = append(inos, lcfs.Ino(n))
 	}
-	return err == nil, err
+	return inos
 }
 
 // findOpenInodes returns a machine for each of the inodes that a mount has open or mapped. Kind

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/fs/internal/ops"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -77,37 +76,18 @@ func testFindOpenFiles(t *testing.T) {
 	expect("", 0)
 }
 
-// TestCutOffWork wants the clean-up to name the work that a mount did before --since as a loss,
-// however late the mount sends it. An outage alone is no loss.
-func TestCutOffWork(t *testing.T) {
-	for steps, isLoss := range map[string]bool{
-		"write wait since wait write":                    true,
-		"cut write wait since wait write":                true,
-		"share cut write wait since wait":                true,
-		"wait since wait page":                           true,
-		"cut wait since wait write wait":                 false,
-		"write wait snapshot wait since wait write wait": false,
-	} {
-		t.Run(steps, func(t *testing.T) {
-			withLaptop(t, map[string]string{"a": "old"}, func(l *laptop) {
-				page := l.setAsideAndJudge("a", l.writeInSteps(steps))
-				if page.Files[0].Verdict != undoplan.IsDamage || (page.Loss != "") != isLoss {
-					l.Errorf("the verdict is %s, and the loss %q", page.Files[0].Verdict, page.Loss)
-				}
-			})
-		})
-	}
-}
-
 // TestCutOffWorkInLostFound relies on the birth time that a saved copy takes from its file.
 func TestCutOffWorkInLostFound(t *testing.T) {
 	for _, end := range []string{"expire", "restart"} {
 		withLaptop(t, map[string]string{"a": "old"}, func(l *laptop) {
-			page := l.setAsideAndJudge("lost+found", l.writeInSteps("cut write wait since wait write "+end))
+			page := l.setAsideAndJudge("lost+found", l.writeOffline(end))
 			if !slices.ContainsFunc(page.Files, func(f undoplan.AsideFile) bool {
 				return strings.HasSuffix(string(f.Path), "/a") && f.Verdict == undoplan.IsOnlyCopy
 			}) {
 				l.Errorf("%s: %+v", end, page)
+			}
+			if page.Loss == "" { // the request lacks SkipsSearch
+				l.Error("a command of 0.5 would remove damage without a snapshot")
 			}
 		})
 	}
@@ -122,8 +102,9 @@ func (l *laptop) setAsideAndJudge(name string, q undoplan.AsideRequest) *undopla
 	return page
 }
 
-// writeInSteps writes the file a around an outage, and returns the request of the clean-up.
-func (l *laptop) writeInSteps(steps string) undoplan.AsideRequest {
+// writeOffline writes the file a in an outage, before and after --since. The session then ends, so
+// the bytes go to lost+found. It returns the request of the clean-up.
+func (l *laptop) writeOffline(end string) undoplan.AsideRequest {
 	q := undoplan.AsideRequest{Machine: "creator", Snapshot: "s"}
 	takeSnapshot(l.T, l.v, q.Snapshot)
 	must(l, l.shutDown())
@@ -133,34 +114,19 @@ func (l *laptop) writeInSteps(steps string) undoplan.AsideRequest {
 	time.Sleep(time.Minute)
 	f, err := l.root.OpenFile("a", os.O_WRONLY, 0)
 	must(l, err)
-	for step := range strings.FieldsSeq(steps) {
-		switch step {
-		case "share":
-			other := openVolume(l, l.office)
-			defer other.Close(bg)
-			_, err = loadFile(other, "a")
-			must(l, err)
-		case "cut":
-			l.setCut(true)
-		case "write":
-			must(l, l.v.ops.Write(bg, f.file, 0, []byte("work")))
-		case "page": // the kernel writes back a store of any time since the open
-			must(l, ops.WriteMapped(bg, l.v.ops, f.file, 0, []byte("new")))
-		case "wait":
-			time.Sleep(undoplan.WriteDelay + time.Second)
-		case "since":
-			q.Begin = time.Now()
-		case "snapshot":
-			q.Snapshot = "later"
-			takeSnapshot(l.T, l.v, q.Snapshot)
-		case "expire": // the session ends, so the bytes go to lost+found
-			other := openVolume(l, l.office)
-			must(l, other.Root(bg).Chmod("a", 0o600))
-			must(l, other.Close(bg))
-		case "restart":
-			l.shutDownOffline("a")
-			l.open()
-		}
+	l.setCut(true)
+	must(l, l.v.ops.Write(bg, f.file, 0, []byte("work")))
+	time.Sleep(16 * time.Second)
+	q.Begin = time.Now()
+	time.Sleep(16 * time.Second)
+	must(l, l.v.ops.Write(bg, f.file, 0, []byte("work")))
+	if end == "restart" {
+		l.shutDownOffline("a")
+		l.open()
+	} else {
+		other := openVolume(l, l.office)
+		must(l, other.Root(bg).Chmod("a", 0o600))
+		must(l, other.Close(bg))
 	}
 	l.setCut(false)
 	time.Sleep(time.Minute)

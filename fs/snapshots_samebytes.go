@@ -63,29 +63,6 @@ func shareExtents(ctx context.Context, at [2]contentSource, a [2]ops.Attr) (equa
 	return err == nil && digests[0] == digests[1] && slices.EqualFunc(extents[0], extents[1], isSame), err
 }
 
-// readUnshared reads the extents of a file in a snapshot that the present file lacks.
-func readUnshared(ctx context.Context, past contentSource, present *metadata.DB, a ops.Attr) error {
-	_, extents, err := ops.ReadExtents(ctx, past.rows.View, a.Ino, lcfs.Range{Len: a.Size})
-	if err != nil {
-		return err
-	}
-	_, kept, _ := ops.ReadExtents(ctx, present.View, a.Ino, lcfs.Range{Len: a.Size}) // the file may be gone
-	buffer := make([]byte, min(a.Size, 1<<20))
-	for _, e := range extents {
-		for len(kept) > 0 && kept[0].Off < e.Off {
-			kept = kept[1:]
-		}
-		isShared := len(kept) > 0 && kept[0] == e
-		for off, end := e.Off, e.Range().End(); off < end && !isShared; off += int64(len(buffer)) {
-			part := buffer[:min(end-off, int64(len(buffer)))]
-			if _, err := past.files.Read(ctx, ops.File{Ino: a.Ino, FID: a.FID}, off, part); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // readableFile implements filecmp.File.
 type readableFile struct {
 	in   contentSource

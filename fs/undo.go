@@ -47,7 +47,7 @@ func (v *Volume) PlanUndo(ctx context.Context, q undoplan.Request) (*undoplan.Pl
 		if err != nil {
 			return nil, err
 		}
-		plan.Snapshot, plan.Taken = all[first].Name, all[first].Taken
+		plan.Snapshot, plan.Taken, plan.IsBrief = all[first].Name, all[first].Taken, all[first].IsBrief()
 		plan.Active = plan.Active || cfg.Machines.HasMountAmong(cfg.Culprit, silent)
 		plan.SnapshotsDir, err = v.snapshots.Dir(ctx)
 		return plan, err

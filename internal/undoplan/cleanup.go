@@ -2,23 +2,21 @@ package undoplan
 
 import "time"
 
-// WriteDelay is the time within which a connected mount commits a write. Writes to one file may
-// meanwhile become one change, which has the time of the last one.
-const WriteDelay = 15 * time.Second
-
 // AsideRequest asks for the verdicts on the files that are set aside at or below Path, or from it.
 type AsideRequest struct {
 	Path  Path
 	After *Path     // AsidePage.Next of the previous page
 	Now   time.Time // has the time zone of the names
 
-	// The versions that Machine has written since the Snapshot are damage. Both may be empty.
-	Machine, Snapshot string
-	Until             string    // in AsideLayout: only the files of this run are damage; "": those of all runs
-	Begin             time.Time // versions from before are no damage
+	// The versions that Machine has written from Begin on are damage. Machine may be empty.
+	Machine string
+	Begin   time.Time
+	// Snapshot is the base. If it is brief or gone, the last other one up to Begin stands in.
+	Snapshot string
+	Until    string // in AsideLayout: only the files of this run are damage; "": those of all runs
 
-	// A page with damage looks for a Loss: it searches the volume's edits, and reads the versions
-	// that the machine has replaced. That gives all pages the same result.
+	// SkipsSearch keeps a mount of 0.5 from searching the volume for lost work. Only a command of
+	// 0.5 leaves it unset.
 	SkipsSearch bool
 }
 
@@ -26,8 +24,7 @@ type AsideRequest struct {
 type AsidePage struct {
 	Files []AsideFile
 	Next  *Path // nil on the last page
-	// Loss says why good work may exist only as remains in the damage, on any page. The command
-	// then changes IsDamage to MayHoldRemains.
+	// Loss makes a command of 0.5 spare all damage, which it would remove without a snapshot.
 	Loss string `json:",omitempty"`
 	// IsMissing means NoSuchPath. Without AsideRequest.Until, that is an error.
 	IsMissing bool `json:",omitempty"`
@@ -46,6 +43,12 @@ type AsideFile struct {
 	CopyIn  string    `json:",omitempty"` // the snapshot, for HasCopy
 }
 
+// SavedRequest asks which versions of some inodes a snapshot has.
+type SavedRequest struct {
+	Snapshot string
+	Inos     []uint64
+}
+
 // Verdict says why a file may go, or must stay. The values appear in the JSON of the command.
 type Verdict string
 
@@ -60,17 +63,14 @@ const (
 
 // The verdicts that spare a file.
 const (
-	IsOpen         Verdict = "open"
-	HasArrived     Verdict = "arrived"
-	HasChanged     Verdict = "changed"
-	IsOnlyCopy     Verdict = "only_copy"
-	MayHoldRemains Verdict = "remains"
-	IsOfOtherRun   Verdict = "other_run"  // it would be damage without AsideRequest.Until
-	IsUnfinished   Verdict = "unfinished" // an interrupted undo has yet to move it back
-	IsUnknown      Verdict = "unknown"
+	IsOpen     Verdict = "open"
+	HasArrived Verdict = "arrived"
+	HasChanged Verdict = "changed"
+	IsOnlyCopy Verdict = "only_copy"
+	IsUnknown  Verdict = "unknown" // it is damaged, or lies in a project without snapshots
 )
 
-// Spares reports whether the file must stay. A verdict of a later release spares it.
+// Spares reports whether the file must stay. A verdict of another release spares it.
 func (v Verdict) Spares() bool {
 	return v != HasCopy && v != IsDamage && v != HasLink && v != IsDirectory && v != IsDiscarded
 }

@@ -27,6 +27,7 @@ type Request struct {
 type Plan struct {
 	Snapshot     string    // the changes since this snapshot are undone
 	Taken        time.Time // of that snapshot
+	IsBrief      bool      `json:",omitempty"` // that snapshot is a recent one, or that of a clean-up
 	SnapshotsDir string    // the name under which directories show their snapshots
 
 	Items []Item `json:",omitempty"` // for people, sorted by path

@@ -23,8 +23,8 @@ type Snapshot struct {
 	Expires time.Time `json:",omitzero"`  // of the snapshot of a clean-up
 }
 
-// isBrief reports whether a snapshot can be chosen by its name or its time, but is never "latest".
-func (s Snapshot) isBrief() bool { return s.Recent || !s.Expires.IsZero() }
+// IsBrief reports whether a snapshot can be chosen by its name or its time, but is never "latest".
+func (s Snapshot) IsBrief() bool { return s.Recent || !s.Expires.IsZero() }
 
 // When is a name, a time, or a text that may be both.
 type When struct {
@@ -107,7 +107,7 @@ func (w When) Choose(all []Snapshot) (int, error) {
 const namesShown = 10 // in an error
 
 func (w When) explainUnknownName(op string, all []Snapshot) error {
-	lasting := slices.DeleteFunc(slices.Clone(all), Snapshot.isBrief)
+	lasting := slices.DeleteFunc(slices.Clone(all), Snapshot.IsBrief)
 	err := lcfs.Errorf(op, lcfs.NotFound, "no snapshot has the name %q, and that is not a time", w.Text)
 	if len(lasting) > 0 {
 		return err.WithRemedy(
@@ -151,7 +151,7 @@ func (w When) FindNamed(all []Snapshot) int {
 		return i
 	case strings.EqualFold(w.Text, "latest"):
 		for i, s := range slices.Backward(all) {
-			if !s.isBrief() {
+			if !s.IsBrief() {
 				return i
 			}
 		}

@@ -54,13 +54,19 @@ func (r *rig) undoDamage() {
 	removeKey()
 }
 
-// cleanUp must remove the note and the overwritten file.
+// cleanUp must remove the note and the overwritten file. It deletes the snapshot that keeps them.
 func (r *rig) cleanUp(scope []string, top string) {
 	aside, _ := filepath.Glob(top + "/*.until-*") // a valid pattern
 	if len(aside) != 2 {
 		r.Fatalf("the note and the overwritten file should be set aside, but %v are", aside)
 	}
-	r.lcfs(append([]string{"clean-up", "--yes"}, scope...)...)
+	var report struct {
+		Delete string `json:"delete_command"`
+	}
+	r.Must(json.Unmarshal(r.lcfs(append([]string{"clean-up", "--yes", "--json"}, scope...)...), &report))
+	if report.Delete != "" { // a repeated command may find nothing to remove
+		r.lcfs(strings.Fields(report.Delete)[1:]...)
+	}
 }
 
 func damageFiles(dir string) error {

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs"
-	"lcfs/internal/undoplan"
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 )
@@ -37,12 +36,11 @@ func TestCleanUp(t *testing.T) {
 	m.tryNeighbours()
 	m.trySwap()
 	m.tryEarlierWork()
-	m.tryIdleMachine()
 	m.tryEarlierRun()
 	m.tryMissingPaths()
 	m.tryLinkInPath()
 	m.tryReplacedSnapshot()
-	m.tryHiddenLosses()
+	m.tryProjectWithoutSnapshots()
 	m.tryCorruptSnapshot()
 }
 
@@ -184,16 +182,18 @@ func (m *team) tryRenamedArrivals() {
 		"remove damage laptop", "spare arrived bob")
 }
 
-// tryOnlyVersions damages work that no snapshot has.
+// tryOnlyVersions damages work that no snapshot has. A removed file with its remains comes back.
 func (m *team) tryOnlyVersions() {
 	const dir = "only"
 	since := m.damageDir(dir, "put appended 1; put old 1", "put old x")
 	m.runScript("bob", dir, "put appended work; put packed work")
 	m.runScript("laptop", dir, "printf x >>appended; cat packed >8f3a; rm packed")
 	said := m.undoAnyway(dir, since)
-	m.runCleanUp(said, "", "spare only_copy bob", "spare remains laptop", "spare remains laptop")
+	packed := m.findAside("alice", dir+"/8f3a*")
 	m.runCleanUp(said, "--accept-losses", "remove damage laptop", "remove damage laptop", "spare only_copy bob")
 	m.expectWords(dir, "appended=1 appended~=workx old=1")
+	m.MustRun(m, "restore-files", "--yes", packed)
+	m.expectWords(dir, "8f3a~=work appended=1 appended~=workx old=1")
 }
 
 // tryTouch has laptop only touch a file. The work in it must outlast the undo and the clean-up.
@@ -202,28 +202,35 @@ func (m *team) tryTouch() {
 	since := m.damageDir(dir, "put report 1", "put note x")
 	m.runScript("bob", dir, "put report work")
 	m.runScript("laptop", dir, "touch report")
-	m.listCleanUp(m.cleanUpCommand(m.undoAnyway(dir, since), "--accept-losses --yes"))
+	m.listCleanUp(m.cleanUpCommand(m.undoAnyway(dir, since), "--yes"))
 	m.runScript("bob", dir, "grep -qx work report*")
 }
 
 // tryLinks sets aside both names of one file, and one name of another.
 func (m *team) tryLinks() {
-	const dir, stamp = "links", ".until-2020-01-01_00.00.00"
+	const dir = "links"
 	m.damageDir(dir, "", "")
 	m.runScript("bob", dir, "mkdir d; put a 1; ln a d/b; put c 2; ln c e")
-	m.runScript("alice", dir, fmt.Sprintf("for f in a d/b e; do mv $f $f%s; done", stamp))
+	m.runScript("alice", dir, fmt.Sprintf("for f in a d/b e; do mv $f $f%s; done", oldStamp))
 	said := "  lcfs clean-up " + m.path("alice", dir)
 	m.runCleanUp(said, "", "remove link bob", "spare only_copy bob", "spare only_copy bob")
 	m.runCleanUp(said, "--discard", "remove discarded bob", "remove discarded bob")
 	m.expectWords(dir, "c=2 d/")
 }
 
-// tryInterruptedUndo parks a good file as an undo does while two files change places.
+// tryInterruptedUndo parks a good file as an undo does while two files change places. A clean-up
+// that comes too early removes it, so the next undo must list its name.
 func (m *team) tryInterruptedUndo() {
 	const dir = "parked"
 	since := m.damageDir(dir, "put a 1; put b 2", "mv a c; mv b a; mv c b")
 	m.runScript("alice", dir, "mv a a.until-2020-01-01_00.00.00")
-	m.runCleanUp("  lcfs clean-up "+m.path("alice", dir), "--by laptop --since "+since, "spare unfinished")
+	m.runCleanUp("  lcfs clean-up "+m.path("alice", dir), "--by laptop --since "+since, "remove copy creator")
+	r := m.runUndo("alice", dir, since, "--yes")
+	if r.Counts["conflict"] == 0 {
+		m.Errorf("undo lists no conflict:\n%s", r.said)
+	}
+	m.MustRun(m, "restore-files", "--yes", "--from", since, m.path("alice", dir))
+	m.expectWords(dir, "a=1 b=2 b~=1")
 }
 
 // tryRestoredFiles takes back this machine's own work, and then that of two machines.
@@ -294,18 +301,7 @@ func (m *team) tryEarlierWork() {
 	if strings.Count(said, at.Format(time.RFC3339)) != 2 {
 		m.Errorf("the advice for an interruption and the clean-up should both give the time with its zone:\n%s", said)
 	}
-	m.runCleanUp(said, "", "spare only_copy laptop", "spare remains laptop")
-	m.runCleanUp(said, "--accept-losses", "remove damage laptop", "spare only_copy laptop")
-}
-
-// tryIdleMachine gives a time long before which the machine has done nothing.
-func (m *team) tryIdleMachine() {
-	const dir = "idle"
-	m.damageDir(dir, "put a 1", "")
-	at := awaitNextSecond()
-	time.Sleep(undoplan.WriteDelay)
-	m.runScript("laptop", dir, "put a x; put note x")
-	m.runCleanUp(m.undoAnyway(dir, at.Format(time.DateTime)), "", "remove damage laptop", "remove damage laptop")
+	m.runCleanUp(said, "", "remove damage laptop", "spare only_copy laptop")
 }
 
 func awaitNextSecond() time.Time {
@@ -314,18 +310,20 @@ func awaitNextSecond() time.Time {
 	return at
 }
 
-// tryHiddenLosses destroys work whose loss no single edit shows.
-func (m *team) tryHiddenLosses() {
-	since := m.damageDir("again", "put a 1", "")
-	m.runScript("bob", "again", "put a work")
-	m.runScript("laptop", "again", "cat a >a.enc; put a x")
-	m.runScript("bob", "again", "printf more >>a")
-	m.runCleanUp(m.undoAnyway("again", since), "", "spare remains laptop")
-
-	m.MustRun(m, "project", "create", "--snapshots", "off", m.path("alice", "scratch"))
-	m.runScript("bob", "scratch", "put a work")
-	since = m.damageDir("packed", "", "cat ../scratch/a >a.tar; rm ../scratch/a")
-	m.runCleanUp(m.undoAnyway("packed", since), "", "spare remains laptop")
+// tryProjectWithoutSnapshots has a file that would go, but that the clean-up's snapshot lacks.
+func (m *team) tryProjectWithoutSnapshots() {
+	const dir = "scratch"
+	m.MustRun(m, "project", "create", "--snapshots", "off", m.path("alice", dir))
+	since := m.takeSnapshot()
+	m.runScript("laptop", dir, "put a x; mv a a.until-2020-01-01_00.00.00")
+	said := "  lcfs clean-up --by laptop --since " + since + " " + m.path("alice", dir)
+	m.runCleanUp(said, "", "spare unknown")
+	m.expectWords(dir, "a~=x")
+	out, err := m.cleanUpCommand(said, "--discard --yes").CombinedOutput()
+	if err != nil || !bytes.Contains(out, []byte("the snapshot lacks 1 removed file")) {
+		m.Errorf("--discard ends with %v:\n%s", err, out)
+	}
+	m.expectWords(dir, "")
 }
 
 // tryEarlierRun restores a file twice. The user has kept the first version on purpose.
@@ -337,7 +335,7 @@ func (m *team) tryEarlierRun() {
 		awaitNextSecond()
 		said = m.MustRun(m, "restore-files", "--yes", "--from", since, m.path("alice", dir))
 	}
-	m.runCleanUp(said, "", "remove damage creator", "spare other_run creator")
+	m.runCleanUp(said, "", "remove damage creator", "spare only_copy creator")
 	m.expectWords(dir, "a=1 a~=work")
 }
 
@@ -409,7 +407,7 @@ func (m *team) tryCorruptSnapshot() {
 		}
 		return string(said)
 	}
-	m.runCleanUp(refuse(m.undoCommand("alice", dir, since, "--yes")), "", "spare remains laptop")
+	m.runCleanUp(refuse(m.undoCommand("alice", dir, since, "--yes")), "", "remove damage laptop")
 	refuse(m.undoCommand("alice", dir, since, "--yes")) // has no steps
 	refuse(m.Command("restore-files", "--yes", "--from", since, m.path("alice", dir+"/d/a")))
 	m.runScript("alice", dir, "rm -r d")

@@ -150,7 +150,7 @@ type cleanUp struct {
 	before    model  // up to the clean-up
 }
 
-// check checks the second rule, and that the clean-up lists all that it leaves.
+// check checks the verdicts, and that the clean-up lists all that it leaves.
 func (c cleanUp) check(r run) error {
 	before, now, left := c.before.last(), c.last(), false
 	for _, p := range before.paths {
@@ -179,6 +179,35 @@ func (c cleanUp) check(r run) error {
 	return nil
 }
 
+// restoreRemoved checks the second rule. A directory needs --from, because a recent snapshot may be
+// from the middle of its removal.
+func (c cleanUp) restoreRemoved(r run) error {
+	before, cleaned := c.before.last(), c.last()
+	removed := slices.DeleteFunc(slices.Clone(before.paths), func(p string) bool { return cleaned.at[p].ino != 0 })
+	if len(removed) == 0 {
+		return nil
+	}
+	args := []string{"restore-files", "--yes"}
+	if slices.ContainsFunc(removed, func(p string) bool { return before.at[p].isDir() }) {
+		args = append(args, "--from", r.Snapshot)
+	}
+	for _, p := range removed {
+		if !slices.Contains(removed, path.Dir(p)) {
+			args = append(args, c.locate(r.member, p))
+		}
+	}
+	if said, err := c.Command(args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("the removed files do not come back: %w\n%s", err, said)
+	}
+	c.recordCommand()
+	for _, p := range removed {
+		if is, was := c.last().at[p], before.at[p]; is.describe() != was.describe() {
+			return fmt.Errorf("%s comes back as %s, and was %s", p, is.describe(), was.describe())
+		}
+	}
+	return nil
+}
+
 // findReasonToSpare returns the reason for which a name that is gone should have stayed, or "".
 func (c cleanUp) findReasonToSpare(p string) string {
 	before, then := c.before.last(), c.before[c.setAside]
@@ -199,12 +228,9 @@ func (c cleanUp) findReasonToSpare(p string) string {
 	case author != c.first.culprit && author != byCommand && !c.hasCopy(func(other file) bool {
 		return other.content == f.content && (other.ino == f.ino || len(f.content) > 1)
 	}):
-		return "has the only copy of " + author + "'s version"
-	}
-	for _, w := range word.FindAllString(f.content, -1) {
-		hasWord := func(other file) bool { return strings.Contains(other.content, w) }
-		if !strings.HasPrefix(w, "<"+c.first.culprit) && !c.hasCopy(hasWord) && !c.isDiscarded(hasWord) {
-			return "has the only copy of " + w
+		isUnseen := func(s listedSnapshot) bool { return s.Scheduled && s.Taken.After(c.began) }
+		if !slices.ContainsFunc(c.listSnapshots(), isUnseen) { // such a snapshot may have a copy
+			return "has the only copy of " + author + "'s version"
 		}
 	}
 	return ""
@@ -235,16 +261,4 @@ func (c cleanUp) hasCopy(fits func(file) bool) bool {
 	return slices.ContainsFunc(append([]tree{c.last()}, c.snapshots...), func(t tree) bool {
 		return slices.ContainsFunc(t.paths, func(p string) bool { return fits(t.at[p]) })
 	})
-}
-
-// isDiscarded reports whether another member than the culprit has deleted or overwritten a word.
-func (c cleanUp) isDiscarded(hasWord func(file) bool) bool {
-	for i, s := range c.before[1:] {
-		for ino, f := range c.before[i].inodes {
-			if s.author != c.first.culprit && hasWord(f) && !hasWord(s.inodes[ino]) {
-				return true
-			}
-		}
-	}
-	return false
 }

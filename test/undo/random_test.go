@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
-	"lcfs/test/cluster"
 	"lcfs/test/harness"
 )
 
@@ -24,9 +24,12 @@ import (
 //
 //   - A file that differs from the base is restored, or has a later author, or is listed with the
 //     exit status 1.
-//   - No printed command deletes the only copy of good work.
+//   - Every version that the clean-up removes can be restored.
+//
+// The masters take recent snapshots all the while. One of them may be the base, and they may all
+// expire before the clean-up.
 func TestRandomHistories(t *testing.T) {
-	m := newTeam(t, cluster.Config{})
+	m := newRecentTeam(t)
 	first := harness.Seed(t)
 	var defragmented *os.File
 	defer func() { defragmented.Close() }()
@@ -36,7 +39,7 @@ func TestRandomHistories(t *testing.T) {
 			defragmented = m.makeDefragmented()
 		}
 		h := &history{team: m, Rand: rand.New(rand.NewPCG(first+n, 0)), seed: first + n, defragmented: defragmented,
-			snapshotTrees: map[string]tree{}}
+			snapshotTrees: map[string]tree{}, began: time.Now()}
 		h.play()
 	}
 }
@@ -47,9 +50,11 @@ type history struct {
 	*rand.Rand
 	model
 	seed          uint64
+	began         time.Time
 	dir           string
 	base          string
-	snapshotTrees map[string]tree
+	snapshotTrees map[string]tree // without the brief snapshots
+	cleanedUp     string          // the snapshot of the clean-up
 	open          []openFile
 	defragmented  *os.File
 	tries         int
@@ -82,11 +87,20 @@ func (h *history) play() {
 	founders := choose(h, []string{"alice"}, []string{"laptop"}, []string{"alice", "laptop"})
 	h.must(os.MkdirAll(h.locate(founders[0], "."), 0o755))
 	h.model = model{{tree: h.readTree(h.locate(founders[0], "."), tree{})}}
-	h.makeChanges(10+h.IntN(20), founders...)
+	h.makeChanges(5+h.IntN(10), founders...)
+	isBaseRecent := h.IntN(3) == 0
+	if isBaseRecent {
+		h.addSnapshot()
+	}
+	h.makeChanges(5+h.IntN(10), founders...)
 	h.log = slices.DeleteFunc(h.log, func(line string) bool { return !strings.Contains(line, "keep-open") })
-	h.base = h.addSnapshot()
-	h.model = model{{h.snapshotTrees[h.base], byBase}}
-	h.logf("the base in %s:%v", h.dir, h.last())
+	if isBaseRecent {
+		h.base = h.awaitRecent()
+	} else {
+		h.base = h.addSnapshot()
+	}
+	h.model = model{{h.readSnapshot(h.base), byBase}}
+	h.logf("the base %s in %s:%v", h.base, h.dir, h.last())
 	r, err := choose(h, h.tryUndo, h.tryUndo, h.tryRestore)()
 	if fault = err; err == nil {
 		fault = h.tryCleanUp(r)
@@ -97,6 +111,9 @@ func (h *history) emptyVolume() {
 	if len(h.snapshotTrees) > 0 {
 		h.MustRun(h, slices.AppendSeq([]string{"snapshot", "delete"}, maps.Keys(h.snapshotTrees))...)
 	}
+	if h.cleanedUp != "" {
+		h.MustRun(h, "snapshot", "delete", h.cleanedUp)
+	}
 	entries, err := os.ReadDir(h.mounts["alice"])
 	h.must(err)
 	for _, e := range entries {
@@ -106,15 +123,21 @@ func (h *history) emptyVolume() {
 	}
 }
 
-// addSnapshot takes a snapshot, and compares it with the model.
+// addSnapshot takes a snapshot that lasts.
 func (h *history) addSnapshot() string {
 	name := h.takeSnapshot()
 	h.logf("snapshot %s", name)
+	h.snapshotTrees[name] = h.readSnapshot(name)
+	return name
+}
+
+// readSnapshot compares a new snapshot with the model.
+func (h *history) readSnapshot(name string) tree {
 	t := h.readTree(h.path("bob", path.Join(".snapshots", name, h.dir)), tree{})
-	if h.snapshotTrees[name] = t; t.String() != h.last().String() {
+	if t.String() != h.last().String() {
 		h.Fatalf("the snapshot has%v\nand the model%v", t, h.last())
 	}
-	return name
+	return t
 }
 
 // recordCommand adds the work of a command to the model.
@@ -138,6 +161,7 @@ func (h *history) chooseScope(trees ...tree) string {
 type run struct {
 	report
 	NotInSnapshot []struct{ Path string } `json:"not_in_snapshot"`
+	Snapshot      string
 	member, scope string
 	err           error
 	// culprit is the member whose versions since the base the user has given up, if any.
@@ -209,7 +233,8 @@ func (h *history) tryUndo() (r run, err error) {
 	}
 	args := []string{"undo", "--by", "laptop", "--since", h.base}
 	r = h.applyCommand(member, scope, args...)
-	r.culprit, r.isPlain = "laptop", want.at != nil && scope == "." && !killed && r.err == nil
+	isWhole := scope == "." && !killed && r.err == nil
+	r.culprit, r.isPlain = "laptop", want.at != nil && isWhole
 	if r.err != nil && len(r.Changes) == 0 && scope != "." && h.hasLaterAuthor(path.Dir(scope)) {
 		return r, nil // the path has moved with its directory
 	}
@@ -305,6 +330,15 @@ func (h *history) tryCleanUp(r run) error {
 	if !h.last().at[scope].isDir() && h.last().at[scope].ino != h.model[c.setAside].at[scope].ino {
 		return nil // the path of the advice is gone
 	}
+	if h.IntN(2) == 0 {
+		h.logf("the recent snapshots expire")
+		h.expireRecent()
+	}
 	c.before = h.model
-	return h.addTree(c.check(h.applyCommand(r.member, scope, args[:len(args)-1]...)))
+	cleaned := h.applyCommand(r.member, scope, args[:len(args)-1]...)
+	h.cleanedUp = cleaned.Snapshot
+	if err := c.check(cleaned); err != nil {
+		return h.addTree(err)
+	}
+	return h.addTree(c.restoreRemoved(cleaned))
 }

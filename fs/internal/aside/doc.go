@@ -1,6 +1,9 @@
 // Package aside judges the files that 'lcfs undo' and 'lcfs restore-files' have set aside, for
 // 'lcfs clean-up'. It reads the present, the snapshots and the edits, and changes nothing.
 //
+// A verdict only sorts the files for the user. The command keeps them safe: it takes a snapshot,
+// and removes only the versions that this snapshot has. So no rule here guesses at lost work.
+//
 // # Rules
 //
 // Each file has its own verdict, also inside a directory that was set aside. The first rule that
@@ -9,16 +12,17 @@
 //  1. A file stays if a mount has it open.
 //  2. It stays if it has arrived, alone or with a directory, or was written or touched since it was
 //     set aside.
-//  3. It may go if it is declared damage: the culprit has created or written it last, since the
-//     base, and a snapshot has the version of another machine that lies below.
-//  4. But all damage stays if the culprit may have destroyed good work of which no snapshot has a
-//     readable copy. A program can put the remains of that work into any file. The page names the
-//     loss (losses.go), and the command applies it to all pages. Work that a mount may have
-//     sent together with the first damage counts as such a loss.
-//  5. It may go if the last snapshot from before the setting aside has the same bytes. Later
+//  3. It may go if it is declared damage: the culprit has created or written it last, from Begin
+//     on, and a snapshot has the version of another machine that lies below. A file that the
+//     culprit has created between the base and Begin also needs a restored version beside it.
+//  4. It may go if the last snapshot from before the setting aside has the same bytes. Later
 //     snapshots do not count, or each verdict would change at the next full hour.
-//  6. Otherwise it is the only copy. The command sees all pages, so it decides whether the inode
+//  5. Otherwise it is the only copy. The command sees all pages, so it decides whether the inode
 //     keeps another name.
+//
+// The package never sees the recent snapshots or those of clean-ups. They are too brief to count as
+// a copy, and the verdicts must be the same on the next day. So the base may be older than the
+// snapshot at which the run began; Begin, and not the base, separates work from damage.
 //
 // The Link of a name says when it was set aside. A private inode gets no edits (package edits), so
 // its times must tell: the rename leaves its moment in the atime (ops.markAside). Only the creator

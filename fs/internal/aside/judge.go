@@ -51,9 +51,8 @@ func (w *walker) judgeNames() (err error) {
 		if j.culprit, err = w.Machines.Find(w.Machine); err != nil {
 			return err
 		}
-		j.base = slices.IndexFunc(w.Snapshots, func(s snapshotfs.Info) bool { return s.Name == w.Snapshot })
-		if j.base == none {
-			return lcfs.Errorf("find a snapshot", lcfs.NotFound, "snapshot %s has been deleted", w.Snapshot)
+		if j.base, err = j.findBase(); err != nil {
+			return err
 		}
 	}
 	if len(w.names) == 0 {
@@ -70,29 +69,57 @@ func (w *walker) judgeNames() (err error) {
 	}
 	for _, n := range w.names {
 		a, lives := j.attrs[n.Ino]
-		if !n.shown || !lives && !j.faulty[inodeAt{none, n.Ino}] {
+		isGone := !lives && !j.faulty[inodeAt{none, n.Ino}]
+		if !n.shown || isGone {
 			continue
 		}
-		f := undoplan.AsideFile{Links: a.Nlink, File: undoplan.File{Path: undoplan.Path(n.path), Dir: uint64(n.dir),
-			Version: undoplan.Version{Ino: uint64(n.Ino), Size: a.Size, Mtime: a.Mtime, Ctime: a.Ctime, Mode: a.Mode}}}
+		f := undoplan.AsideFile{Links: a.Nlink,
+			File: undoplan.File{Path: undoplan.Path(n.path), Dir: uint64(n.dir), Version: VersionOf(a)}}
+		f.Ino = uint64(n.Ino) // also of a damaged inode
 		if err := j.judgeFile(n, &f); err != nil {
 			return err
 		}
 		w.page.Files = append(w.page.Files, f)
 	}
-	isDamage := func(f undoplan.AsideFile) bool { return f.Verdict == undoplan.IsDamage }
-	if !w.SkipsSearch && slices.ContainsFunc(w.page.Files, isDamage) {
-		w.page.Loss, err = j.findLoss()
+	return nil
+}
+
+// VersionOf returns the facts by which a clean-up knows a file again.
+func VersionOf(a ops.Attr) undoplan.Version {
+	return undoplan.Version{Ino: uint64(a.Ino), Size: a.Size, Mtime: a.Mtime, Ctime: a.Ctime, Mode: a.Mode}
+}
+
+// IsUnreadable reports whether a read has failed for damage, or for a project without snapshots.
+func IsUnreadable(err error) bool { return diff.IsOmitted(err) || lcfs.KindOf(err) == lcfs.Corrupt }
+
+// findBase returns the snapshot since which the edits count. It may be much older than Begin, or be
+// none in a young volume.
+func (j *judge) findBase() (int, error) {
+	base := none
+	for i, s := range j.Snapshots {
+		if s.Name == j.Snapshot {
+			return i, nil
+		}
+		if !s.Taken.After(j.Begin) {
+			base = i
+		}
 	}
-	return err
+	if j.Begin.IsZero() {
+		return none, lcfs.Errorf("find a snapshot", lcfs.NotFound, "snapshot %s has been deleted", j.Snapshot)
+	}
+	return base, nil
 }
 
 // readPresent asks for the open files first: a file that is closed by then has its edits.
 func (j *judge) readPresent() (err error) {
 	var inos, files, subjects []lcfs.Ino
 	for _, n := range j.names {
-		if inos, subjects = append(inos, n.Ino), append(subjects, n.dir); !isDir(n.Entry) {
+		inos, subjects = append(inos, n.Ino), append(subjects, n.dir)
+		if !isDir(n.Entry) {
 			files = append(files, n.Ino)
+		}
+		if n.successor != 0 && j.Machine != "" {
+			inos = append(inos, n.successor)
 		}
 		if j.creators[n.Ino], err = j.Edits.FindCreator(j.ctx, n.Ino); err != nil {
 			return err
@@ -133,8 +160,7 @@ func (j *judge) readAttrs(snapshot int, inos []lcfs.Ino) (_ map[lcfs.Ino]ops.Att
 			return nil, err
 		}
 	}
-	return diff.ReadAttrsDespite(j.ctx, m, inos,
-		func(err error) bool { return diff.IsOmitted(err) || lcfs.KindOf(err) == lcfs.Corrupt },
+	return diff.ReadAttrsDespite(j.ctx, m, inos, IsUnreadable,
 		func(ino lcfs.Ino, _ error) { j.faulty[inodeAt{snapshot, ino}] = true })
 }
 
@@ -280,10 +306,11 @@ func (j *judge) judgeFile(n *name, f *undoplan.AsideFile) error {
 	_, isOld := j.old[inodeAt{j.base, n.Ino}]
 	isOwn := !isOld && slices.Contains(j.culprit, j.creators[n.Ino])
 	f.Machine = j.Machines.Name(h.writer)
+	isOfRun := j.Until == "" || n.since.stamp == j.Until
 	switch machine, isOpen := j.open[n.Ino]; {
 	case isOpen:
 		f.Verdict, f.Machine = undoplan.IsOpen, machine
-	case j.faulty[inodeAt{none, n.Ino}] || j.base != none && j.faulty[inodeAt{j.base, n.Ino}]:
+	case j.faulty[inodeAt{none, n.Ino}] || j.faulty[inodeAt{j.base, n.Ino}]:
 		f.Verdict, f.Machine = undoplan.IsUnknown, ""
 	case n.arrival != nil:
 		f.Verdict, f.Machine = undoplan.HasArrived, j.Machines.Name(n.arrival.Machine)
@@ -293,24 +320,30 @@ func (j *judge) judgeFile(n *name, f *undoplan.AsideFile) error {
 		f.Verdict, f.Machine, f.Time = undoplan.HasChanged, j.Machines.Name(late.Machine), late.Time
 	case j.Enters != nil:
 		f.Verdict = undoplan.IsOnlyCopy
-	case !j.isDamage(n.Ino, h, isOwn) || j.isBeforeDamage(n.Ino, h):
+	case isOfRun && j.isDamage(n.Ino, h, isOwn) && !j.isEarlierWork(n, h):
+		f.Verdict = undoplan.IsDamage
+	default:
 		f.Verdict = undoplan.IsOnlyCopy
 		return j.findCopy(n.Ino, h, f)
-	case j.Until != "" && n.since.stamp != j.Until:
-		f.Verdict = undoplan.IsOfOtherRun
-		return j.findCopy(n.Ino, h, f)
-	default:
-		f.Verdict = undoplan.IsDamage
 	}
 	return nil
 }
 
-// isBeforeDamage reports whether a file was created or last written between the base and Begin.
-func (j *judge) isBeforeDamage(ino lcfs.Ino, h history) bool {
-	a := j.attrs[ino]
-	_, isOld := j.old[inodeAt{j.base, ino}]
-	return cmp.Or(h.written, time.Unix(0, max(a.Mtime, a.Btime))).Before(j.Begin) ||
-		!isOld && time.Unix(0, a.Btime).Before(j.Begin)
+// isEarlierWork reports whether a file holds work from between the base and Begin.
+func (j *judge) isEarlierWork(n *name, h history) bool {
+	a := j.attrs[n.Ino]
+	written := time.Unix(0, max(a.Mtime, a.Btime))
+	if mtime := time.Unix(0, a.Mtime); j.base != none && mtime.After(j.Snapshots[j.base].Taken) {
+		written = mtime // a restored copy is younger than its work
+	}
+	if cmp.Or(h.written, written).Before(j.Begin) {
+		return true
+	}
+	// A file that the base lacks may have only grown since Begin. A successor from its own lifetime
+	// shows that the run has brought the earlier work back, from a brief snapshot.
+	_, isOld := j.old[inodeAt{j.base, n.Ino}]
+	isRestored := j.attrs[n.successor].Mtime >= a.Btime
+	return !isOld && !isRestored && time.Unix(0, a.Btime).Before(j.Begin)
 }
 
 // isDamage reports whether a file holds only the culprit's work, and versions that snapshots have.

@@ -28,16 +28,13 @@ type Config struct {
 	undoplan.AsideRequest
 	Present   diff.Moment
 	Top       lcfs.Ino          // the directory that the mount shows
-	Snapshots []snapshotfs.Info // all, the oldest first
+	Snapshots []snapshotfs.Info // without the brief ones, the oldest first
 	Edits     *edits.Reader
 	Machines  edits.Machines
 	// OpenSnapshot returns the snapshot with an index.
 	OpenSnapshot func(ctx context.Context, snapshot int) (diff.Moment, error)
 	// SameContent compares a file in a snapshot with a live one of the same type and size.
 	SameContent func(ctx context.Context, snapshot int, was, is ops.Attr) (bool, error)
-	// CanRead reports whether the bytes of files in a snapshot are intact, as far as the present
-	// files do not share them.
-	CanRead func(ctx context.Context, snapshot int, files []ops.Attr) (bool, error)
 	// FindOpen returns a machine for each of the inodes that is open.
 	FindOpen func(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]string, error)
 	// Enters, if set, limits the search for names that are set aside to some directories, and the
@@ -54,6 +51,8 @@ type name struct {
 	path   string
 	parent *name // nil unless the directory is set aside, or lies in such a one
 	shown  bool  // otherwise it lies above Path, or on an earlier page
+
+	successor lcfs.Ino // has the name from which this one was set aside, or is 0
 
 	since   asideSince
 	arrival *edits.Edit // has brought it, or a directory above, after the setting aside
@@ -81,7 +80,7 @@ type walker struct {
 	page  undoplan.AsidePage
 }
 
-// Judge returns one page of verdicts. Kind NotFound: Path, the machine or the snapshot is unknown.
+// Judge returns one page of verdicts. Kind NotFound: Path or the machine is unknown.
 // With Until, Path may be gone: a user or an interrupted clean-up has removed that run's files.
 func Judge(ctx context.Context, cfg Config) (*undoplan.AsidePage, error) {
 	w := &walker{Config: cfg, ctx: ctx, route: splitPath(cfg.Path)}
@@ -116,13 +115,15 @@ func (w *walker) enterDir(dir lcfs.Ino, at []string, parent *name, after []strin
 		return err
 	}
 	var subdirs []*name
+	first := len(w.names)
 	for _, e := range list {
 		_, stamp := undoplan.CutStamp(e.Name)
 		isAside := parent != nil || stamp != ""
 		if !w.isOnRoute(len(at), e.Name) {
 			continue
 		}
-		if w.found = w.found || len(at) == len(w.route)-1; !isAside && !isDir(e) {
+		w.found = w.found || len(at) == len(w.route)-1
+		if !isAside && !isDir(e) {
 			continue
 		}
 		n := &name{Entry: e, dir: dir, path: path.Join(here, e.Name), parent: parent,
@@ -130,14 +131,34 @@ func (w *walker) enterDir(dir lcfs.Ino, at []string, parent *name, after []strin
 		if isAside && n.shown {
 			w.names, w.cost = append(w.names, n), w.cost+1
 		}
-		if isDir(e) && (isAside || w.Enters == nil || w.Enters(e.Ino)) && (len(after) == 0 || e.Name >= after[0]) {
+		isAhead := len(after) == 0 || e.Name >= after[0]
+		isSearched := isAside || w.Enters == nil || w.Enters(e.Ino)
+		if isDir(e) && isSearched && isAhead {
 			subdirs = append(subdirs, n)
 		}
 	}
-	if w.cost++; w.cost >= cmp.Or(w.pageSize, pageSize) && !seen && len(at) >= len(w.route) {
+	noteSuccessors(w.names[first:], list)
+	w.cost++
+	if w.cost >= cmp.Or(w.pageSize, pageSize) && !seen && len(at) >= len(w.route) {
 		w.page.Next = new(undoplan.Path(here))
 	}
 	return w.enterSubdirs(subdirs, at, after)
+}
+
+// noteSuccessors sets name.successor for some names of a directory, whose entries are in list.
+func noteSuccessors(names []*name, list []metadata.Entry) {
+	if len(names) == 0 {
+		return
+	}
+	inos := make(map[string]lcfs.Ino, len(list))
+	for _, e := range list {
+		inos[e.Name] = e.Ino
+	}
+	for _, n := range names {
+		if old, stamp := undoplan.CutStamp(n.Name); stamp != "" {
+			n.successor = inos[old]
+		}
+	}
 }
 
 func (w *walker) enterSubdirs(subdirs []*name, at, after []string) (err error) {

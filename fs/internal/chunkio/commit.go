@@ -172,14 +172,12 @@ func (b *batch) fileUpdates(blockSize int) []FileUpdate {
 			j.Overtaken != nil || updates[i].Overtaken != nil {
 			at[j.Ino] = len(updates)
 			updates = append(updates, FileUpdate{Ino: j.Ino, Extents: j.extents, Size: end, Mtime: j.Mtime,
-				Since: j.Since, Session: j.session, Append: j.Append, Note: j.Note, Instead: j.Instead,
-				Overtaken: j.Overtaken})
+				Session: j.session, Append: j.Append, Note: j.Note, Instead: j.Instead, Overtaken: j.Overtaken})
 			continue
 		}
 		update := &updates[i]
 		update.Extents = append(update.Extents, j.extents...)
 		update.Size, update.Mtime = max(update.Size, end), max(update.Mtime, j.Mtime)
-		update.Since = min(cmp.Or(update.Since, j.Since), cmp.Or(j.Since, update.Since))
 		update.Session = min(update.Session, j.session)
 	}
 	for i := range updates {

@@ -21,7 +21,6 @@ type FileUpdate struct {
 	Extents []meta.Extent // ascending, disjoint; they replace the file's extents in their ranges
 	Size    int64         // the file is at least this long afterwards
 	Mtime   int64         // time of the last write, nanoseconds since 1970
-	Since   int64         // time of the first write, or 0
 	Session uint64        // the session in which the bytes were written; see Committer
 	// Append moves the extents, which begin at offset 0, to the end that the file has at the
 	// commit. Size is then their length.

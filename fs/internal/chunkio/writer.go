@@ -63,7 +63,6 @@ type Job struct {
 	FID     lcfs.FID
 	Runs    []Run // ascending, disjoint, at least one and at most 2,000
 	Mtime   int64
-	Since   int64          // as in FileUpdate
 	Append  bool           // as in FileUpdate
 	Note    *handover.Note // as in FileUpdate
 	Instead []meta.Extent  // as in FileUpdate

@@ -40,8 +40,6 @@ type Edit struct {
 
 // Writer says when a machine has created or written files.
 type Writer struct {
-	// First is the Unix time 0 if the machine may have destroyed others' work without an edit.
-	First time.Time
 	// LastMinute is the beginning of the minute of the last write.
 	LastMinute time.Time
 }

@@ -132,7 +132,7 @@ func (r *Reader) readPages(ctx context.Context, q *wire.ListEdits, list *List, a
 			}
 			list.Writers = map[MachineID]Writer{}
 			for _, w := range page.GetWriters() {
-				list.Writers[MachineID(w.Machine)] = Writer{time.Unix(0, w.First), time.Unix(0, w.LastMinute)}
+				list.Writers[MachineID(w.Machine)] = Writer{time.Unix(0, w.LastMinute)}
 			}
 			return nil
 		}

@@ -32,8 +32,6 @@ type file struct {
 	flushing ranges.Map[piece] // bytes in jobs; they never change
 	jobs     map[*job]struct{} // in flight; disjoint
 	since    time.Time         // of the oldest dirty byte
-	written  int64             // as since, but also for bytes that are dirty again, or inherited
-	stored   int64             // see WithStoresSince; 0: unknown
 	mtime    int64             // of the last write; 0: the file's time was set since
 	told     int64             // the mtime that a program last saw
 	// the latest sequential writes that stream has not flushed yet
@@ -91,7 +89,6 @@ func (f *file) write(off int64, p []byte) (took int64) {
 	r := lcfs.Range{Off: off, Len: int64(len(p))}
 	if f.dirty.Len() == 0 {
 		f.since = f.d.cfg.Now()
-		f.written = f.since.UnixNano()
 	}
 	for _, it := range f.dirty.Touching(r) {
 		c := it.Intersect(r)

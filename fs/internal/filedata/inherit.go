@@ -1,8 +1,6 @@
 package filedata
 
 import (
-	"cmp"
-	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -15,8 +13,7 @@ import (
 // uncommitted bytes where Write has put them. A buffer holds one range of its file. Where buffers
 // overlap, the later record has the newer bytes (isLatestBuffer).
 
-// The words of a handover.File. Its body is the FID, and since 0.5 the time of the earliest write
-// since the file was clean.
+// The words of a handover.File. Its body is the FID; 0.5 adds a time, which it does not need.
 const (
 	fileIno     = iota
 	fileMtime   // file.mtime
@@ -117,29 +114,17 @@ func (d *Data) freeBuffer(b *buffer) {
 // recordWriteForTakeover records the time of a write and its rules before its bytes.
 // The caller holds mu.
 func (f *file) recordWriteForTakeover(fid lcfs.FID, mtime int64, rules Rules) {
-	if f.fid = fid; !f.record.Exists() {
-		var body [len(fid) + 8]byte
-		copy(body[:], fid[:])
-		f.record = f.d.cfg.Shared.Put(handover.File, body[:], uint64(f.ino))
-	}
-	if b := f.firstWriteField(); b != nil {
-		first := earlierTime(int64(binary.BigEndian.Uint64(b)), earlierTime(mtime, f.stored))
-		binary.BigEndian.PutUint64(b, uint64(first))
+	f.fid = fid
+	if !f.record.Exists() {
+		f.record = f.d.cfg.Shared.Put(handover.File, fid[:], uint64(f.ino))
 	}
 	f.setMtime(max(f.mtime, mtime))
 	word := uint64(rules.Replicas)
-	if f.rules = rules; rules.Compress {
+	f.rules = rules
+	if rules.Compress {
 		word |= compressBit
 	}
 	f.record.Set(fileRules, word)
-}
-
-// firstWriteField returns the part of the file's record with that time, or nil.
-func (f *file) firstWriteField() []byte {
-	if b := f.record.Body(); len(b) >= len(f.fid)+8 {
-		return b[len(f.fid):]
-	}
-	return nil
 }
 
 // setMtime sets file.mtime. The caller holds mu.
@@ -171,10 +156,7 @@ func (d *Data) Inherit() error {
 		f := d.pinFile(lcfs.Ino(r.Word(fileIno)), true)
 		defer d.unpin(f)
 		f.record, f.mtime = r, int64(r.Word(fileMtime)) // since stays zero, so Run flushes soon
-		f.written, f.mapped = f.mtime, r.Word(fileMapped) != 0
-		if b := f.firstWriteField(); b != nil {
-			f.written = cmp.Or(int64(binary.BigEndian.Uint64(b)), f.mtime)
-		}
+		f.mapped = r.Word(fileMapped) != 0
 		f.rules = Rules{Replicas: uint8(r.Word(fileRules)), Compress: r.Word(fileRules)&compressBit != 0}
 		copy(f.fid[:], r.Body())
 		files[r.Order()] = f

@@ -3,10 +3,8 @@ package filedata
 import (
 	"bytes"
 	"context"
-	"errors"
 	"reflect"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"lcfs/fs/internal/chunkio"
@@ -26,7 +24,6 @@ type mortal struct {
 	gate   sync.RWMutex // commits wait while it is locked
 	dead   bool
 	kept   []*Lost
-	since  atomic.Int64 // of the last update
 }
 
 func startMortal(t *testing.T, c *chunktest.Cluster, memory handovertest.Memory) *mortal {
@@ -47,9 +44,6 @@ func (p *mortal) Commit(ctx context.Context, updates []FileUpdate, chunks []meta
 	dead := p.dead
 	if !dead {
 		defer p.gate.RUnlock()
-		for _, u := range updates {
-			p.since.Store(u.Since)
-		}
 		return p.Cluster.Commit(ctx, updates, chunks)
 	}
 	p.gate.RUnlock()
@@ -68,23 +62,6 @@ func (p *mortal) dieAndRestart(t *testing.T, ino lcfs.Ino) *mortal {
 	p.d.Close()
 	p.memory.Close()
 	return startMortal(t, p.Cluster, memory)
-}
-
-// TestInheritFirstWrite wants the next process to tell the masters when the uncommitted work began.
-func TestInheritFirstWrite(t *testing.T) {
-	for opened, want := range map[int64]int64{0: 200, 100: 100} {
-		harness.RunInVirtualTime(t, func(t *testing.T) {
-			p := startMortal(t, chunktest.New(t.Errorf), handovertest.New(t))
-			m, ctx := newModel(t, p.d, p.Cluster, 2, 1), WithStoresSince(t.Context(), opened)
-			err := errors.Join(p.d.Write(ctx, m.ino, fid, Rules{}, 0, []byte("work"), 200),
-				p.d.WriteMapped(ctx, m.ino, fid, Rules{}, 4, []byte("more"), 300))
-			p.gate.Lock()
-			p = p.dieAndRestart(t, m.ino)
-			if err = errors.Join(err, p.d.WriteOut(ctx)); err != nil || p.since.Load() != want {
-				t.Errorf("the first write has the time %d, want %d; %v", p.since.Load(), want, err)
-			}
-		})
-	}
 }
 
 // TestInherit lets the process die while some bytes are committed, some are in flight, and newer

@@ -176,10 +176,7 @@ func (f *file) startJobs(r lcfs.Range, proto chunkio.Job) (left bool) {
 	}
 	f.large = f.large || total >= ownChunk
 	proto.Ino, proto.FID, proto.Mtime, proto.Own = f.ino, f.fid, f.mtime, f.large
-	proto.Replicas, proto.Since = f.rules.Replicas, earlierTime(f.written, f.stored)
-	if len(jobs) > 0 && f.dirty.Len() > 0 { // the masters need only the earliest time, which the jobs have
-		f.written = f.since.UnixNano()
-	}
+	proto.Replicas = f.rules.Replicas
 	for _, j := range jobs {
 		for i := range j.Runs {
 			j.Runs[i].Compress = f.rules.chooseCompress(j.size, proto.Synced)

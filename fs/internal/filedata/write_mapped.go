@@ -23,14 +23,6 @@ var errOvertaken = lcfs.Errorf("commit", lcfs.IO, "another mount has changed the
 // flush at each unlock, and each try takes up to a second.
 const restAfter = time.Second
 
-type storesSinceKey struct{}
-
-// WithStoresSince tells WriteMapped how early a program may have stored the bytes, in nanoseconds
-// since 1970. The kernel writes a page back at any later time.
-func WithStoresSince(ctx context.Context, at int64) context.Context {
-	return context.WithValue(ctx, storesSinceKey{}, at)
-}
-
 // WriteMapped is like Write, for pages that a program has changed through a mapping. Until the file
 // is clean again, its bytes wait in memory if the cluster is full. Call NoteVersion afterwards.
 func (d *Data) WriteMapped(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, off int64, p []byte,
@@ -39,8 +31,7 @@ func (d *Data) WriteMapped(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rule
 	defer d.unpin(f)
 	f.mu.Lock()
 	f.recordWriteForTakeover(fid, 0, rules)
-	since, _ := ctx.Value(storesSinceKey{}).(int64)
-	f.mapped, f.stored = true, earlierTime(f.stored, since)
+	f.mapped = true
 	f.recordWaiting()
 	f.mu.Unlock()
 	return d.Write(ctx, ino, fid, rules, off, p, mtime)
@@ -166,9 +157,8 @@ func (f *file) makeDirtyAgain(j *job, failed []ranges.Item[piece]) (outdated []r
 	f.failed = f.d.cfg.Now()
 	f.waitsSince = earlierTime(f.waitsSince, cmp.Or(j.waitsSince, f.failed.UnixNano()))
 	if f.dirty.Len() == 0 {
-		f.since, f.written = f.failed, 0
+		f.since = f.failed
 	}
-	f.written = earlierTime(f.written, j.Since)
 	for _, it := range failed {
 		var left ranges.Map[piece]
 		left.Put(it.Range, it.Value)

@@ -50,8 +50,6 @@ type batch struct {
 	versions []Version  // of the files in the command
 	copied   []lcfs.Ino // the files that have got extents of other files
 
-	firstWrite int64 // see Tx.NoteWriteTime
-
 	held []uint64      // inodes that the command declares open
 	sent uint64        // moment of sending
 	done chan struct{} // closed when answered
@@ -167,7 +165,7 @@ func (b *batch) maxCommandBytes() int {
 // touches. It is called once, when the command's sequence number is known. mu is held.
 func (b *batch) buildCommit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Command {
 	c := &meta.Commit{Chunks: b.chunks, Inodes: make([]meta.Inode, 0, len(b.touched))}
-	cmd := &wire.Command{TenureMillis: uint32(b.tenure.Milliseconds()), FirstWrite: b.firstWrite}
+	cmd := &wire.Command{TenureMillis: uint32(b.tenure.Milliseconds())}
 	skipped := b.shortLivedInodes(known)
 	buf := make([]byte, 0, 256)
 	for _, n := range b.touched {

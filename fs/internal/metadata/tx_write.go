@@ -1,9 +1,7 @@
 package metadata
 
 import (
-	"cmp"
 	"context"
-	"time"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -215,15 +213,6 @@ func (tx *Tx) SetXattr(n *Node, name string, kind uint8, value []byte) (err erro
 	n.xattrs[name] = xattr{value: value, name: row.Name, item: item, key: k}
 	tx.putXattrChange(row, existed && !anew)
 	return nil
-}
-
-// NoteWriteTime tells the masters when a program wrote bytes that this Tx commits; 0 is unknown.
-// The file's times may be much later, and 'lcfs clean-up' would take older work for damage. A
-// prompt commit goes without the time, which keeps the log of frequent syncs small.
-func (tx *Tx) NoteWriteTime(at int64) {
-	if at != 0 && tx.v.Now()-at >= int64(time.Second) {
-		tx.b.firstWrite = min(cmp.Or(tx.b.firstWrite, at), at)
-	}
 }
 
 // AddChunks adds the new lengths of chunks to the change. The Tx must come from ChangeAndWait or

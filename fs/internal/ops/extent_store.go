@@ -114,7 +114,6 @@ type fileChange struct {
 	extents []meta.Extent
 	size    int64
 	mtime   int64
-	since   int64
 	appends bool
 	note    *handover.Note // of the request that this piece completes, or nil
 }
@@ -164,7 +163,7 @@ func (s ExtentStore) planChanges(tx *metadata.Tx,
 			}
 			c.Extents, c.Size, c.Append = shiftExtents(c.Extents, end), c.Size+end, false
 		}
-		p := fileChange{n: n, size: c.Size, mtime: c.Mtime, since: c.Since, appends: updates[i].Append, note: c.Note}
+		p := fileChange{n: n, size: c.Size, mtime: c.Mtime, appends: updates[i].Append, note: c.Note}
 		for j, e := range c.Extents {
 			var taken int64 // up to here, this update replaces the cached extents
 			if len(p.extents) > 0 {
@@ -182,7 +181,7 @@ func (s ExtentStore) planChanges(tx *metadata.Tx,
 			if len(old) > cutRows {
 				head, tail := splitExtent(e, old[cutRows].Off)
 				c.Extents = append([]meta.Extent{tail}, c.Extents[j+1:]...)
-				return append(plan, fileChange{n: n, extents: []meta.Extent{head}, mtime: c.Mtime, since: c.Since}),
+				return append(plan, fileChange{n: n, extents: []meta.Extent{head}, mtime: c.Mtime}),
 					append([]filedata.FileUpdate{c}, updates[i+1:]...), nil
 			}
 			p.extents = append(p.extents, e)
@@ -241,7 +240,6 @@ func (s ExtentStore) applyChange(tx *metadata.Tx, p fileChange) error {
 		return err
 	}
 	s.Fragmented.queueIfFragmented(p, before)
-	tx.NoteWriteTime(p.since)
 	tx.CompleteRequest(p.note, p.n.Rec.Ino)
 	rec := tx.Edit(p.n)
 	dense := rec.Size // how far the file would reach without new holes

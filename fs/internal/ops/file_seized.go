@@ -19,7 +19,6 @@ func HurryStores(v *Volume) { v.hurryStores() }
 // counts as a loss of the file.
 func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) error {
 	v.losses.NoteChange(f.Ino)
-	ctx = filedata.WithStoresSince(ctx, f.opened)
 	patient := &eitherContext{Context: ctx, other: v.storesMayWait}
 	defer patient.release()
 	err := v.claimAndWriteMapped(patient, f, off, p)

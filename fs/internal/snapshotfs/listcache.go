@@ -31,9 +31,9 @@ type Info struct {
 	Expires time.Time `json:",omitzero"`  // of the snapshot of a clean-up
 }
 
-// isBrief reports whether the snapshot is a recent one or that of a clean-up. Such a snapshot is
+// IsBrief reports whether the snapshot is a recent one or that of a clean-up. Such a snapshot is
 // never Latest, and is not in Backup or UTC.
-func (i Info) isBrief() bool { return i.Recent || !i.Expires.IsZero() }
+func (i Info) IsBrief() bool { return i.Recent || !i.Expires.IsZero() }
 
 // ListDates returns the names and dates of snapshots, for when.When.Choose.
 func ListDates(all []Info) (dates []when.Snapshot) {

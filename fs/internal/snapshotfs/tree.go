@@ -280,7 +280,7 @@ func (t *Tree) listSnapshots(ctx context.Context, node lcfs.Ino, w *metadata.Dir
 	for _, i := range there {
 		w.Page = append(w.Page, i.dirEntry(i.Name, ino))
 	}
-	there = slices.DeleteFunc(there, Info.isBrief)
+	there = slices.DeleteFunc(there, Info.IsBrief)
 	if len(there) > 0 {
 		latest := there[len(there)-1].linkAttr(linkToName)
 		w.Page = append(w.Page, metadata.Entry{Name: Latest, Ino: latest.Ino, Type: meta.TypeSymlink >> 12,

@@ -151,6 +151,13 @@ func (c *Client) FindOpen(ctx context.Context, q Request, inos []uint64) (map[ui
 	return fetch[map[uint64]string](ctx, c, "find-open", q)
 }
 
+// FindSaved is fs.Volume.FindSavedVersions.
+func (c *Client) FindSaved(ctx context.Context, q Request, saved undoplan.SavedRequest) (map[uint64]undoplan.Version,
+	error) {
+	q.Saved = saved
+	return fetch[map[uint64]undoplan.Version](ctx, c, "find-saved", q)
+}
+
 // NameMachine is fs.Volume.NameMachine.
 func (c *Client) NameMachine(ctx context.Context, q Request) (string, error) {
 	return fetch[string](ctx, c, "name-machine", q)

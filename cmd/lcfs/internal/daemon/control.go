@@ -81,6 +81,7 @@ type Request struct {
 
 	Aside undoplan.AsideRequest `json:"aside,omitzero"`
 	Open  []uint64              `json:"open,omitempty"` // the inodes for find-open
+	Saved undoplan.SavedRequest `json:"saved,omitzero"`
 
 	Chunks     []lcfs.ChunkID `json:"chunks,omitempty"`
 	Recipients []string       `json:"recipients,omitempty"`
@@ -214,6 +215,9 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	},
 	"find-open": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.FindOpenFiles(ctx, q.Open)
+	},
+	"find-saved": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
+		return v.FindSavedVersions(ctx, q.Saved)
 	},
 	"name-machine": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.NameMachine(ctx) },
 	"damaged": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {

@@ -31,12 +31,18 @@ func describeCleanUp(machine, since string, at time.Time, paths []string) string
 }
 
 // quoteSince returns the beginning of the damage for a run that has gone back to a snapshot. The
-// work between that snapshot and the user's time is set aside, too, but is no damage.
+// work between that snapshot and the user's time is set aside, too, but is no damage. A brief
+// snapshot may be gone when the command is typed, so its time stands for it.
 func quoteSince(given when.When, base when.Snapshot) string {
-	if at := given.Time.Truncate(time.Second); given.Text != base.Name && at.After(base.Taken) {
-		return cli.QuoteForShell(at.Local().Format(time.RFC3339))
+	at := given.Time.Truncate(time.Second)
+	switch {
+	case given.Text != base.Name && at.After(base.Taken):
+	case base.IsBrief():
+		at = base.Taken.Truncate(time.Millisecond).Add(time.Millisecond) // means that snapshot while it lasts
+	default:
+		return target.QuoteSnapshot(base.Name)
 	}
-	return target.QuoteSnapshot(base.Name)
+	return cli.QuoteForShell(at.Local().Format(time.RFC3339Nano))
 }
 
 // describeCleanUps returns the commands for the files that a plan will set aside.
@@ -59,15 +65,16 @@ func (r *restoreFiles) describeCleanUps(ctx context.Context, plan *treecopy.Plan
 			paths[o] = append(paths[o], top)
 		}
 	}
+	from := when.UpTo(r.from, r.now)
+	if !from.Time.Before(r.now) {
+		from = when.When{}
+	}
 	for _, o := range order {
-		since, remark := target.QuoteSnapshot(o.snapshot), ""
-		if p, q, err := daemon.ServingFile(ctx, o.mount); err != nil {
+		all := r.histories[o.mount].all
+		base := all[slices.IndexFunc(all, func(s when.Snapshot) bool { return s.Name == o.snapshot })]
+		since, remark := quoteSince(from, base), ""
+		if _, _, err := daemon.ServingFile(ctx, o.mount); err != nil {
 			remark = "   # as the user who has mounted the volume"
-		} else if from := when.UpTo(r.from, r.now); o.machine != "" && from.Time.Before(r.now) {
-			all, _ := p.ListSnapshots(ctx, q) // a mount that has answered findOwnWork lists them
-			if i := slices.IndexFunc(all, func(s when.Snapshot) bool { return s.Name == o.snapshot }); i >= 0 {
-				since = quoteSince(from, all[i])
-			}
 		}
 		commands = append(commands, describeCleanUp(o.machine, since, r.now, paths[o])+remark)
 	}
@@ -87,7 +94,8 @@ func findOwnWork(ctx context.Context, path, snapshot string) string {
 	}
 	log, err := p.Log(ctx, q, fs.LogQuery{Since: when.Spell(snapshot)})
 	isForeign := func(e fs.LogEntry) bool { return e.What != "existed" && e.Machine != own }
-	if err != nil || log.Truncated || len(log.Forgotten) > 0 || slices.ContainsFunc(log.Entries, isForeign) {
+	isComplete := !log.Truncated && len(log.Forgotten) == 0
+	if err != nil || !isComplete || slices.ContainsFunc(log.Entries, isForeign) {
 		return ""
 	}
 	return own

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"lcfs/cmd/lcfs/internal/cli"
@@ -20,8 +20,14 @@ type cleanUpReport struct {
 	Done    bool           `json:"done"` // each file is removed or spared
 	Changes []cleanedFile  `json:"changes"`
 	Counts  map[string]int `json:"counts"`
-	Loss    string         `json:"loss,omitempty"` // why files may hold remains
 	Failed  []failedStep   `json:"failed,omitempty"`
+
+	// These describe the snapshot that keeps the removed files.
+	Snapshot       string    `json:"snapshot,omitempty"`
+	Expires        time.Time `json:"expires,omitzero"`
+	RestoreCommand string    `json:"restore_command,omitempty"`
+	DeleteCommand  string    `json:"delete_command,omitempty"`
+	Unsaved        int       `json:"unsaved,omitempty"` // counts the removed files that it lacks
 }
 
 type cleanedFile struct {
@@ -36,22 +42,22 @@ type cleanedFile struct {
 
 // verdictTexts has the words for each verdict. WHO stands for the machine or the snapshot.
 var verdictTexts = map[undoplan.Verdict]string{
-	undoplan.HasCopy:        ": snapshot WHO has it",
-	undoplan.IsDamage:       ": the work of WHO",
-	undoplan.HasLink:        ": it keeps another name",
-	undoplan.IsOpen:         ": it is open on WHO",
-	undoplan.HasArrived:     ": WHO has put it there after the rest was set aside",
-	undoplan.HasChanged:     ": WHO has changed it since it was set aside",
-	undoplan.IsOnlyCopy:     ": it may be the only copy of the work of WHO",
-	undoplan.MayHoldRemains: ": it may hold the remains of lost work",
-	undoplan.IsOfOtherRun:   ": another run has set it aside; without --until, it counts as the work of WHO",
-	undoplan.IsUnfinished:   ": 'lcfs undo' has yet to move it back",
-	undoplan.IsUnknown:      ": it is damaged, or lies in a project without snapshots",
+	undoplan.HasCopy:    ": snapshot WHO has it",
+	undoplan.IsDamage:   ": the work of WHO",
+	undoplan.HasLink:    ": it keeps another name",
+	undoplan.IsOpen:     ": it is open on WHO",
+	undoplan.HasArrived: ": WHO has put it there after the rest was set aside",
+	undoplan.HasChanged: ": WHO has changed it since it was set aside",
+	undoplan.IsOnlyCopy: ": it may be the only copy of the work of WHO",
+	undoplan.IsUnknown:  ": it is damaged, or lies in a project without snapshots",
 }
 
 func (c *cleanUp) newReport() cleanUpReport {
 	r := cleanUpReport{DryRun: c.dry, Done: c.done, Changes: []cleanedFile{}, Counts: map[string]int{},
-		Loss: c.loss, Failed: c.failed}
+		Failed: c.failed, Snapshot: c.snapshot.Name, Expires: c.snapshot.Expires, Unsaved: c.unsaved}
+	if r.Snapshot != "" {
+		r.RestoreCommand, r.DeleteCommand = restoreCommand, c.describeDeletion()
+	}
 	for _, f := range c.files {
 		e := cleanedFile{Action: "remove", Path: filepath.Join(c.place.Mount, string(f.Path)), IsDir: isDirectory(&f),
 			Reason: f.Verdict, Machine: f.Machine, Snapshot: f.CopyIn}
@@ -80,12 +86,9 @@ func (c *cleanUp) countFiles() (removed, spared int) {
 func (c *cleanUp) printPlan(w io.Writer) error {
 	out := bufio.NewWriter(w)
 	removed, spared := c.countFiles()
-	listed, unique := 0, 0
+	listed, listsAll := 0, c.dry && !c.asJSON
 	for _, f := range c.files {
-		if f.Verdict == undoplan.IsDamage || f.Verdict == undoplan.IsDiscarded {
-			unique++
-		}
-		if !f.Verdict.Spares() && (c.dry && !c.asJSON || listed < filesShown) {
+		if !f.Verdict.Spares() && (listsAll || listed < filesShown) {
 			c.printFile(out, &f)
 			listed++
 		}
@@ -93,21 +96,16 @@ func (c *cleanUp) printPlan(w io.Writer) error {
 	if listed < removed {
 		fmt.Fprintf(out, "  to remove   %d more, which --dry-run lists\n", removed-listed)
 	}
-	for _, remains := range []bool{true, false} { // the remains may be so many that they hide the others
-		for _, f := range c.files {
-			if f.Verdict.Spares() && (f.Verdict == undoplan.MayHoldRemains) == remains {
-				c.printFile(out, &f)
-			}
+	for _, f := range c.files {
+		if f.Verdict.Spares() {
+			c.printFile(out, &f)
 		}
-	}
-	if slices.ContainsFunc(c.files, func(f undoplan.AsideFile) bool { return f.Verdict == undoplan.MayHoldRemains }) {
-		fmt.Fprintf(out, "Work may be lost: %s.\nIf you miss nothing, add --accept-losses.\n", cli.Escape(c.loss))
 	}
 	switch {
 	case len(c.files) == 0:
 		fmt.Fprintln(out, "nothing to clean up")
-	case unique > 0:
-		fmt.Fprintf(out, "%d to remove, of which %d may exist nowhere else; %d spared\n", removed, unique, spared)
+	case c.discard && removed > 0:
+		fmt.Fprintf(out, "%d to remove, even if no snapshot can keep them; %d spared\n", removed, spared)
 	default:
 		fmt.Fprintf(out, "%d to remove, %d spared\n", removed, spared)
 	}

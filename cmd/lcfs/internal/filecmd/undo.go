@@ -163,7 +163,7 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 		if err := u.askToProceed(out); err != nil {
 			return err
 		}
-		if u.request.Since != u.plan.Snapshot || u.findOldPath() != "" {
+		if u.request.Since != u.plan.Snapshot || u.plan.IsBrief || u.findOldPath() != "" {
 			fmt.Fprintln(out, "If this is interrupted, "+u.describeResume())
 		}
 		if err := u.runPlan(ctx); err != nil {
@@ -186,7 +186,7 @@ func (u *undoRun) confirmAndUndo(ctx context.Context) error {
 	u.report.Done = unread == nil
 	if u.report.Counts[undoplan.Replaced]+u.report.Counts[undoplan.IsSetAside] > 0 {
 		if hasLosses(u.plan) {
-			fmt.Fprintln(out, "The machine's files may hold all that is left of the lost versions; the clean-up spares them.")
+			fmt.Fprintln(out, "The machine's files may hold all that is left of the lost versions; look there before you clean up.")
 		}
 		fmt.Fprintln(out, "Restart programs that had the files open, and check the result; 'lcfs verify' reads it all. "+
 			"Then remove the files that were set aside:\n  "+u.describeRemoval())
@@ -211,6 +211,9 @@ func (u *undoRun) askToProceed(out io.Writer) error {
 // describeResume names the base or the time, because "latest" or "2h" may soon mean another one.
 func (u *undoRun) describeResume() string {
 	text := "run the command again with --since " + u.quoteSince()
+	if u.plan.IsBrief {
+		text += " (soon: once that snapshot has expired, the plan also takes back earlier work)"
+	}
 	if old := u.findOldPath(); old != "" { // on the machine itself, the move back leaves no trace of the path
 		text += "; if the path is gone, give " + cli.QuoteForShell(filepath.Join(u.mount, string(old)))
 	}
@@ -229,7 +232,7 @@ func (u *undoRun) findOldPath() undoplan.Path {
 
 func (u *undoRun) quoteSince() string {
 	return quoteSince(when.When{Text: u.request.Since, Time: u.request.SinceTime},
-		when.Snapshot{Name: u.plan.Snapshot, Taken: u.plan.Taken})
+		when.Snapshot{Name: u.plan.Snapshot, Taken: u.plan.Taken, Recent: u.plan.IsBrief})
 }
 
 // hasLosses reports whether a plan lists content that is lost, or may be.

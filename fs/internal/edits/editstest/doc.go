@@ -15,7 +15,6 @@
 //	snapshot                  takes the next snapshot: s1, s2, …
 //	old masters, new masters  the masters record nothing; they begin with the next snapshot
 //	forgotten MACHINE         the masters have dropped an edit of this machine, or of "unknown"
-//	scratch MACHINE           it has changed a file in a project without snapshots
 //	fail REQUEST: KIND        the request fails from now on; errorKinds has the kinds
 //	after REQUEST: MACHINE: … the changes happen once, just after the next answer to the request
 //	requests                  prints the numbers of requests since the last such line

@@ -162,11 +162,6 @@ func (m master) ListEdits(_ context.Context, q *wire.ListEdits) (*wire.Edits, er
 	verb, page := "edits", &wire.Edits{First: m.first, Forgotten: m.forgotten}
 	if len(q.Only) == 0 {
 		verb = "all-edits"
-		for _, e := range slices.Backward(m.writes) { // the reader keeps a machine's last entry
-			if e.Snapshot >= q.Since {
-				page.Writers = append(page.Writers, &wire.Writer{Machine: uint64(e.Machine), First: e.Time.UnixNano()})
-			}
-		}
 	}
 	return answerRequest(m.findNumbered(q.Since), verb, nil, func() (*wire.Edits, error) {
 		for _, e := range m.edits {

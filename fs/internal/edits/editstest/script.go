@@ -120,9 +120,6 @@ func (v *Volume) runLine(query Query, line string) (output []string, err error) 
 		v.first = uint64(len(v.snapshots) + 1)
 	case "forgotten":
 		v.forgotten[uint64(slices.Index(machines, words[1]))]++
-	case "scratch":
-		v.writes = slices.Insert(v.writes, 0, edits.Edit{Machine: edits.MachineID(slices.Index(machines, words[1])),
-			Snapshot: uint64(len(v.snapshots)), Time: time.Unix(0, 0)})
 	case "fail":
 		v.addHook(words[1:], hook{err: lcfs.E("read", errorKinds[rest], nil)})
 	case "after":

@@ -31,7 +31,6 @@ type Volume struct {
 	public    map[lcfs.Ino]bool // the inodes that are not private
 	first     uint64            // see edits.List
 	forgotten map[uint64]int64
-	writes    []edits.Edit // also those of private inodes
 
 	hooks            []hook
 	counts           map[string]int
@@ -169,7 +168,6 @@ func (n *inode) copyPermissions(like *inode) {
 
 func (v *Volume) setContent(n *inode, text string) {
 	n.content, n.Size, n.Mtime = text, int64(len(text)), v.commit.Time.UnixNano()
-	v.writes = append(v.writes, v.commit)
 	v.recordEdit(edits.Content, n, 0, "")
 }
 
