@@ -3,6 +3,7 @@ package master
 import (
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -238,4 +239,29 @@ func testCleanUpRight(t *testing.T) {
 	wantSnapshots(t, m)
 	name := newProjectMount(t, m, member).request(take).GetTemporary()
 	wantSnapshots(t, m, name)
+}
+
+// TestGarbageGoesWithRecent has a chunk with two versions of a deleted file. A recent snapshot keeps
+// the second one, and so also the first.
+func TestGarbageGoesWithRecent(t *testing.T) { inVirtualTime(t, testGarbageGoesWithRecent) }
+
+func testGarbageGoesWithRecent(t *testing.T) {
+	const size = 4 << 20
+	c := newRecentCluster(t, 10*time.Second)
+	c.changeFor(2)
+	for _, letter := range []string{"a", "b"} {
+		c.save("db", strings.Repeat(letter, size))
+		c.must(c.volume.Sync(t.Context()))
+	}
+	c.changeFor(2)
+	c.must(c.root.Remove("db"))
+	c.must(c.root.Remove("busy"))
+	c.must(c.volume.Close(t.Context())) // which closes its chunks
+	read := func() status.Snapshots { return c.m.leading.Load().reporter.Status().Snapshots }
+	harness.Await(t, "the status to count the garbage", func() bool { return read().RecentGarbage >= size })
+	if s := read(); s.Garbage > 0 || s.RecentGarbage >= 2*size {
+		t.Errorf("the status has %+v", s)
+	}
+	setSchedule(t, c.m, map[string]string{"recent": "0"})
+	harness.Await(t, "the garbage to go", func() bool { return read().RecentGarbage == 0 })
 }

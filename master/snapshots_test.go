@@ -167,9 +167,10 @@ func testSnapshotFreedByNextLeader(t *testing.T) {
 	}
 	stop()
 	m, _ = start(t, c)
-	harness.Await(t, "the next leader to free it", func() (none bool) {
-		m.self.State.View(func(v *state.View) { none = len(v.Snapshots()) == 0 })
-		return none
+	harness.Await(t, "the next leader to free it", func() (isGone bool) {
+		isDropped := func(s state.Snapshot) bool { return s.Number == dropped.Number }
+		m.self.State.View(func(v *state.View) { isGone = !slices.ContainsFunc(v.Snapshots(), isDropped) })
+		return isGone
 	})
 }
 

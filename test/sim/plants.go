@@ -210,7 +210,7 @@ var plants = []plant{
 	{"what is put aside for a deleted snapshot is kept from older ones", state + "snapshot_history.go",
 		"if heir != 0 && (at == 0 ||", "if heir != 0 && !PLANTED && (at == 0 ||"},
 	{"makeRoom ignores protect", "master/internal/snapshots/space.go",
-		"return isAmong(s, protected) })", "return isAmong(s, protected) && !PLANTED })"},
+		"|| isAmong(s, protected) })", "|| isAmong(s, protected) && !PLANTED })"},
 	{"the schedule ignores protect", "master/internal/snapshots/protect.go",
 		"return isAmong(s, protected) })", "return isAmong(s, protected) && !PLANTED })"},
 	{"undo overwrites a later change", "fs/internal/undo/files.go",

@@ -102,7 +102,7 @@ func (s *moments) deleteAllSnapshots() {
 	s.eventually("off", func() error {
 		return s.callAdmin(func(ctx context.Context, c wire.AdminClient) error {
 			_, err := c.ScheduleSnapshots(ctx, &wire.ScheduleSnapshotsRequest{Values: map[string]string{"hourly": "0",
-				"daily": "0", "weekly": "0"}})
+				"daily": "0", "weekly": "0", "recent": "0"}})
 			return err
 		})
 	})

@@ -120,6 +120,9 @@ func (r *rig) restoreMasters() {
 		r.destroyPassingVolume()
 		r.removeDamaged()
 		lasting.removeDamaged()
+		for _, mount := range r.listAllMounts() {
+			r.lcfs("sync", mount) // so that no later snapshot has the damaged files
+		}
 		r.followAdvice()
 		r.deleteOtherSnapshots()
 		r.checkVolume(r.Mounts[1])

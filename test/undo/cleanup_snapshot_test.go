@@ -17,9 +17,7 @@ const oldStamp = ".until-2020-01-01_00.00.00"
 
 // newRecentTeam is newTeam with recent snapshots, and a scheduled one only once a day.
 func newRecentTeam(t *testing.T) *team {
-	key, period, _ := strings.Cut(harness.ShortMinute(250*time.Millisecond), "=")
-	t.Setenv(key, period)
-	m := newTeam(t, cluster.Config{})
+	m := newTeam(t, cluster.Config{Minute: 250 * time.Millisecond})
 	m.MustRun(m, "snapshot", "schedule", "hourly=0", "daily=7", "recent=120")
 	return m
 }

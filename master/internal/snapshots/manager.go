@@ -84,8 +84,8 @@ func (m *Manager) Start() {
 	if m.hasRoot(state.AllVolumes) {
 		m.first = m.Term.Began.Add(firstAfterSoon)
 	}
-	if w := m.readRecentWish(); w.isChanged && !w.hasBase { // an earlier leader may have waited so long
-		m.filled = m.began.Add(-time.Minute)
+	if w := m.readRecentWish(); w.isChanged && w.base.IsZero() {
+		m.filled = m.began.Add(-time.Minute) // an earlier leader may have waited so long
 	}
 	m.Term.Go(func() {
 		for pause, looked := lookEvery, time.Now(); ; {

@@ -26,8 +26,8 @@ func selectRecent(all []state.Snapshot) []state.Snapshot {
 type recentWish struct {
 	keep      int
 	isOn      bool
-	hasBase   bool // there is a recent or a scheduled snapshot
-	isChanged bool // since the newest recent one, or else the newest scheduled one
+	base      time.Time // of the newest recent snapshot, or else the newest scheduled one, or zero
+	isChanged bool      // since then
 	recent    []state.Snapshot
 }
 
@@ -38,8 +38,8 @@ func (m *Manager) readRecentWish() (w recentWish) {
 		w.isOn = w.keep > 0 && !v.Schedule().IsOff() && v.ClusterVersion() >= state.WithRecent
 		// Other snapshots may go at any moment, so they spare no recent one.
 		bases := append(selectScheduled(all), w.recent...)
-		if w.hasBase = len(bases) > 0; w.hasBase {
-			w.isChanged = v.HasChangedSince(bases[len(bases)-1].Number)
+		if n := len(bases); n > 0 {
+			w.base, w.isChanged = time.Unix(0, bases[n-1].Taken), v.HasChangedSince(bases[n-1].Number)
 		} else {
 			w.isChanged = v.Counters().Inodes > 1
 		}
@@ -74,14 +74,14 @@ func (m *Manager) isRecentDue(w recentWish, now time.Time) bool {
 		m.minute = minute
 		return false
 	}
-	if !w.hasBase {
+	if w.base.IsZero() {
 		if m.filled.IsZero() {
 			m.filled = now
 		}
 		return now.Sub(m.filled) >= m.Minute-min(2*lookEvery, m.Minute/2)
 	}
-	if n := len(w.recent); n > 0 && m.minute.IsZero() { // an earlier leader has taken it
-		m.minute = time.Unix(0, w.recent[n-1].Taken).Truncate(m.Minute)
+	if m.minute.IsZero() { // an earlier leader has taken it
+		m.minute = w.base.Truncate(m.Minute)
 	}
 	return !minute.Equal(m.minute)
 }

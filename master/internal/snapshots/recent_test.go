@@ -70,7 +70,7 @@ func TestOlderMasterMeetsNoNewCommand(t *testing.T) {
 		}})})
 	isDue := func(minute int64) bool {
 		w := m.readRecentWish()
-		w.hasBase, w.isChanged = true, true
+		w.base, w.isChanged = time.Unix(1, 0), true
 		return m.isRecentDue(w, time.Unix(60*minute, 0))
 	}
 	if isDue(1) {
