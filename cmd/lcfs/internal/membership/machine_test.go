@@ -41,6 +41,7 @@ func TestPrivateMountPointStaysPrivate(t *testing.T) {
 	state, cmd := t.TempDir(), &cobra.Command{}
 	cmd.Flags().String("data-dir", t.TempDir(), "")
 	cmd.Flags().String("disk", t.TempDir(), "")
+	cmd.Flags().String("fast-disk", "", "")
 	local, shared := saveMembership(t, state, lcfs.ClusterID{1}), saveMembership(t, state, lcfs.ClusterID{2})
 	local.KeepDataDir(filepath.Join(t.TempDir(), "absent"))
 	if err := errors.Join(local.ClaimMountPoint("/private"),
