@@ -13,6 +13,7 @@ const leastMemory, mostMemory = 8 << 20, 256 << 20
 
 // The bytes that a cached row takes, roughly.
 const (
+	cachedNode   = 800
 	cachedName   = 300
 	indexedName  = 120 // in a dirIndex
 	cachedExtent = 80
@@ -75,6 +76,13 @@ func answerBytes(g *wire.Get, rows *wire.Rows) int {
 		sum += xattrCost + len(x)
 	}
 	return sum
+}
+
+// EstimateMemory returns the bytes of the cache, roughly. It takes the lock.
+func (v *DB) EstimateMemory() int64 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return int64(len(v.nodes)*cachedNode+v.weighed) + v.newBytes.Load()
 }
 
 // evictToMemoryLimit evicts nodes while the rows of all nodes take too much memory; evictIdleNodes

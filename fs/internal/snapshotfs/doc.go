@@ -46,8 +46,8 @@
 // # Caching
 //
 // The masters' list of snapshots is cached for a second. After that, a deleted snapshot is Stale,
-// even if the requested rows are in memory. At most maxOpen snapshots have rows in memory; the
-// least recently used snapshot is evicted.
+// even if the requested rows are in memory. The snapshots that were used last keep their rows
+// in memory: maxOpen of them, or more if these are few.
 //
 // # Locks and goroutines
 //

@@ -173,3 +173,16 @@ func TestSilentMasters(t *testing.T) {
 		}
 	})
 }
+
+// TestManyStayOpen uses 120 snapshots with few rows in turn, as an undo of an hour's damage does.
+func TestManyStayOpen(t *testing.T) {
+	for memory, want := range map[int64]int{0: 120, 8 << 20: 16, 1 << 20: maxOpen} {
+		s := New(Config{Master: &masters{}, Ring: newTree(t, &masters{}).all.cfg.Ring, MemoryLimit: memory})
+		for i := range uint64(2 * 120) {
+			s.getOrOpen(&Info{Number: 1 + i%120})
+		}
+		if len(s.open) != want {
+			t.Errorf("with a limit of %d bytes, %d snapshots stay open, want %d", memory, len(s.open), want)
+		}
+	}
+}

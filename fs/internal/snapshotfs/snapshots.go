@@ -1,6 +1,7 @@
 package snapshotfs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -19,7 +20,9 @@ import (
 )
 
 const (
-	maxOpen    = 8        // snapshots with rows in memory
+	maxOpen    = 8         // snapshots whose rows may take their whole share of the memory
+	openBytes  = 256 << 10 // counted for each open snapshot, beside its rows
+	weighEvery = 100 * time.Millisecond
 	maxNodes   = 25_000   // cached inodes of each snapshot, roughly
 	fullMemory = 32 << 20 // bytes that so many inodes take
 	holdEvery  = 10 * time.Second
@@ -55,10 +58,11 @@ type Snapshots struct {
 	gaps  gaps
 	data  *filedata.Data
 
-	mu     sync.Mutex
-	open   []*Snapshot     // most recently used last
-	held   map[uint64]bool // the expired snapshots that the masters have heard of since heldAt
-	heldAt time.Time
+	mu        sync.Mutex
+	open      []*Snapshot     // most recently used last
+	weighedAt time.Time       // see closeUnused
+	held      map[uint64]bool // the expired snapshots that the masters have heard of since heldAt
+	heldAt    time.Time
 }
 
 // Snapshot is the read-only state of the volume at one moment. Its inodes have the same numbers as
@@ -213,20 +217,36 @@ func (s *Snapshots) holdIfExpired(ctx context.Context, list *snapshotList, i *In
 func (s *Snapshots) getOrOpen(i *Info) *Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for at, open := range s.open {
+	for at, open := range slices.Backward(s.open) {
 		// masters that were restored from a backup may use a number again
 		if open.Number == i.Number && open.Taken.Equal(i.Taken) {
 			copy(s.open[at:], s.open[at+1:])
 			s.open[len(s.open)-1] = open
+			if time.Since(s.weighedAt) > weighEvery {
+				s.closeUnused()
+			}
 			return open
 		}
 	}
-	if len(s.open) == maxOpen {
-		s.open = append(s.open[:0], s.open[1:]...)
-	}
 	made := s.newSnapshot(i)
 	s.open = append(s.open, made)
+	s.closeUnused()
 	return made
+}
+
+// closeUnused keeps the last maxOpen snapshots, and further ones while all take half of the memory.
+// An undo takes its files from many recent snapshots in turn, and few rows from each. mu is held.
+func (s *Snapshots) closeUnused() {
+	s.weighedAt = time.Now()
+	const most = maxOpen * fullMemory
+	room := min(cmp.Or(s.cfg.MemoryLimit, most), most) / 2
+	for at, open := range slices.Backward(s.open) {
+		room -= openBytes + MetadataOf(open).EstimateMemory()
+		if room < 0 && len(s.open)-at > maxOpen {
+			s.open = slices.Delete(s.open, 0, at+1)
+			return
+		}
+	}
 }
 
 // newSnapshot returns a snapshot with an empty cache.

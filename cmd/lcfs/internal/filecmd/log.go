@@ -53,9 +53,9 @@ the default is the working directory, or else the only mount. The log follows a 
 editor has replaced. It reaches back to the oldest snapshot. Between two snapshots, it shows each machine's last write
 to a file.
 
-The time follows the changes below PATH. If a changed file was ever moved or hard-linked into another directory, the
-masters search all names below PATH; for a removed or moved file, they search the volume's record of changes. Beyond
-about 250,000 changes, the log only counts those of each machine.
+The time follows the changes below PATH. In each snapshot, the masters may also search all names below PATH; for a
+removed or moved file, they search the volume's record of changes. Beyond about 250,000 changes, the log only counts
+those of each machine.
 
 SNAPSHOT is the first snapshot that has the version: copy it from .snapshots/SNAPSHOT in the file's directory. "now" is
 the present file, and "-" a version that no snapshot has. MACHINE is a label from 'lcfs key list', or a host name. If

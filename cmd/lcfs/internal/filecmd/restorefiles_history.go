@@ -105,7 +105,7 @@ func (h *history) findLastWith(ctx context.Context, below string) (string, error
 		case err == nil:
 			return s.Name, h.refusePartial(ctx, p)
 		case errors.Is(err, os.ErrPermission):
-			denied = err
+			denied = lcfs.WithRemedy(err, "a project without snapshots gives that error, too; see 'lcfs project list'")
 		case !isLacking && !errors.Is(err, unix.ESTALE): // that snapshot has gone meanwhile
 			return "", err
 		}

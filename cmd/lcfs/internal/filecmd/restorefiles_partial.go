@@ -79,59 +79,67 @@ func (h *history) followsByMinute(at int) bool {
 // number. A removal may stall, so it also goes past a few snapshots that have lost nothing.
 func (h *history) findFuller(ctx context.Context, p restorePath) (fuller string, lacking int, _ error) {
 	const longestStall = 5 // snapshots
+	readNames := func(at int) (nameSet, error) {
+		names := nameSet{}
+		return names, names.addTree(ctx, filepath.Join(p.Now, h.dir, h.all[at].Name, p.Below), ".")
+	}
 	at := h.findName(p.snapshot)
+	if at <= 0 {
+		return "", 0, nil
+	}
+	later, err := readNames(at)
+	if err != nil {
+		return "", 0, err
+	}
 	for stalled := 0; at > 0 && stalled < longestStall; at-- {
-		var d nameDifference
-		d.compare(ctx, filepath.Join(p.Now, h.dir, h.all[at-1].Name, p.Below),
-			filepath.Join(p.Now, h.dir, h.all[at].Name, p.Below))
-		if d.err != nil {
-			return "", 0, d.err
+		earlier, err := readNames(at - 1)
+		if err != nil {
+			return "", 0, err
 		}
 		stalled++
-		if d.lost > 0 {
-			fuller, lacking, stalled = h.all[at-1].Name, lacking+d.lost, 0
+		if lost := earlier.countBeyond(later); lost > 0 {
+			fuller, lacking, stalled = h.all[at-1].Name, lacking+lost, 0
 		}
-		if d.hasNew || !p.wasDir() || !h.followsByMinute(at-1) {
+		hasNew := later.countBeyond(earlier) > 0
+		if hasNew || !p.wasDir() || !h.followsByMinute(at-1) {
 			break
 		}
+		later = earlier
 	}
 	return fuller, lacking, nil
 }
 
-// nameDifference says how the names below a directory have changed.
-type nameDifference struct {
-	lost   int
-	hasNew bool
-	err    error
-}
+// nameSet has the paths below a directory.
+type nameSet map[string]bool
 
-func (d *nameDifference) compare(ctx context.Context, earlier, later string) {
-	before, after := d.readDir(earlier), d.readDir(later)
-	kept := 0
-	for _, e := range before {
-		d.err = cmp.Or(d.err, ctx.Err())
-		_, found := slices.BinarySearchFunc(after, e.Name(),
-			func(o os.DirEntry, name string) int { return cmp.Compare(o.Name(), name) })
-		if found {
-			kept++
-		}
-		if e.IsDir() && d.err == nil {
-			d.compare(ctx, filepath.Join(earlier, e.Name()), filepath.Join(later, e.Name()))
-		}
-	}
-	d.lost, d.hasNew = d.lost+len(before)-kept, d.hasNew || len(after) > kept
-}
-
-// readDir returns no names for a path that is no directory, or that the user may not read: the
-// comparison with the present reports that.
-func (d *nameDifference) readDir(path string) (entries []os.DirEntry) {
-	info, err := os.Lstat(path)
+// addTree adds the paths in the directory below of top. A path that is no directory has none, and
+// so has one that the user may not read: the comparison with the present reports that.
+func (s nameSet) addTree(ctx context.Context, top, below string) error {
+	var entries []os.DirEntry
+	info, err := os.Lstat(filepath.Join(top, below))
 	if err == nil && info.IsDir() {
-		entries, err = os.ReadDir(path)
+		entries, err = os.ReadDir(filepath.Join(top, below))
 	}
 	isAbsent := errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ENOTDIR)
-	if !isAbsent && !errors.Is(err, os.ErrPermission) {
-		d.err = cmp.Or(d.err, err)
+	if isAbsent || errors.Is(err, os.ErrPermission) {
+		err = nil
 	}
-	return entries
+	for _, e := range entries {
+		path := filepath.Join(below, e.Name())
+		s[path] = true
+		if e.IsDir() && cmp.Or(err, ctx.Err()) == nil {
+			err = s.addTree(ctx, top, path)
+		}
+	}
+	return cmp.Or(err, ctx.Err())
+}
+
+// countBeyond counts the paths that another set lacks.
+func (s nameSet) countBeyond(other nameSet) (n int) {
+	for path := range s {
+		if !other[path] {
+			n++
+		}
+	}
+	return n
 }
