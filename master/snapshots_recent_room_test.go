@@ -99,6 +99,25 @@ func (c *crowdedCluster) growUntilHourlyGoes() {
 	}
 }
 
+// TestSmallRecentOutlastShare has a further volume write new files until it has used up its share.
+// The last hour of all volumes must not go for nothing.
+func TestSmallRecentOutlastShare(t *testing.T) { inVirtualTime(t, testSmallRecentOutlastShare) }
+
+func testSmallRecentOutlastShare(t *testing.T) {
+	c := newCrowdedCluster(t, withMinute(time.Second))
+	h := c.addVolume("runaway", 0)
+	c.mustWrite(h)
+	time.Sleep(5 * time.Second)
+	first := listRecent(c.m)[0].Name
+	for refusal := lcfs.Kind(0); refusal == 0; {
+		_, refusal = c.writePatiently(h, crowdedFile)
+	}
+	time.Sleep(5 * time.Second)
+	if left := listRecent(c.m); len(left) == 0 || left[0].Name != first {
+		t.Errorf("%s has gone, and %d recent snapshots are left", first, len(left))
+	}
+}
+
 // TestRecentYieldAtOnce has another program take all free room within a moment.
 func TestRecentYieldAtOnce(t *testing.T) {
 	t.Parallel()

@@ -130,6 +130,20 @@ func testVersionOf65Seconds(t *testing.T) {
 	}
 }
 
+// TestNewFileIsWhole closes a file just before a snapshot, and never syncs it.
+func TestNewFileIsWhole(t *testing.T) { inVirtualTime(t, testNewFileIsWhole) }
+
+func testNewFileIsWhole(t *testing.T) {
+	c := newRecentCluster(t, time.Minute)
+	c.changeFor(2)
+	sleepUntilSecond(58)
+	c.save("new", "text")
+	time.Sleep(9 * time.Second)
+	if versions := c.readVersions(); versions[""] || !versions["text"] {
+		t.Errorf("the recent snapshots have the versions %v", versions)
+	}
+}
+
 // sleepUntilSecond returns just after the next such second of a minute has begun.
 func sleepUntilSecond(second time.Duration) {
 	wanted := time.Now().Truncate(time.Minute).Add(second*time.Second + 100*time.Millisecond)
@@ -217,9 +231,10 @@ func testRecentExpire(t *testing.T) {
 
 // changeFor makes a small change in each of so many minutes.
 func (c *crowdedCluster) changeFor(minutes int) {
+	minute := c.m.cfg.Minute
 	for range minutes {
 		c.first.setAttribute(0, 10)
-		time.Sleep(c.m.cfg.Minute)
+		time.Sleep(time.Until(time.Now().Truncate(minute).Add(minute * 3 / 2))) // past the wait for a flush
 	}
 }
 

@@ -24,7 +24,8 @@ const (
 	Latest = "latest"
 	byUTC  = ".utc" // mounts show the snapshots by their times there, for Samba
 
-	flushFor = 8 * time.Second // time for mounts to flush before a snapshot
+	flushFor   = 8 * time.Second // time for mounts to flush before a snapshot
+	brieflyFor = time.Second     // likewise, before a scheduled or a recent one
 )
 
 // Take takes a manual snapshot, which stays until a person deletes it. An empty name stands for
@@ -61,6 +62,14 @@ func (m *Manager) Flush(ctx context.Context, scope state.Scope) (without []strin
 	ctx, cancel := wait.WithTimeout(ctx, flushFor)
 	defer cancel()
 	return m.Mounts.Flush(ctx, scope)
+}
+
+// flushBriefly comes before a snapshot that nobody has asked for. Without it, the snapshot would
+// have the new files of the last seconds without their bytes. It leaves a slow mount behind.
+func (m *Manager) flushBriefly() {
+	ctx, cancel := wait.WithTimeout(m.Term.Context(), min(brieflyFor, m.Minute/4))
+	defer cancel()
+	m.Mounts.Flush(ctx, state.AllVolumes)
 }
 
 // checkMayTake returns an error if a manual snapshot of this name is not allowed.

@@ -15,9 +15,9 @@
 //   - A snapshot from before a restore does not go merely to keep spare room.
 //   - Only a person deletes a manual snapshot. That of a clean-up never yields either, but it
 //     expires by the clock (cleanup.go).
-//   - Each minute that follows changes gets a recent snapshot, for which no mount flushes
-//     (recent.go). They expire by count. An expired one stays while mounts read it, and ten minutes
-//     more; a new leader assumes that all were just read.
+//   - Each minute that follows changes gets a recent snapshot (recent.go). As for a scheduled one,
+//     the mounts get a second to flush. They expire by count. An expired one stays while mounts
+//     read it, and ten minutes more; a new leader assumes that all were just read.
 //   - Recent snapshots have places and a list of their own, and count against no limit. They give
 //     way one by one while room is short, and all at once before any other snapshot goes or any
 //     program is refused (space.go).

@@ -139,6 +139,7 @@ func (m *Manager) followSchedule(now time.Time) error {
 		m.taken = time.Unix(0, scheduled[n-1].Taken)
 	}
 	if isSnapshotDue(schedule, m.taken.In(now.Location()), m.first, now) && m.hasRoot(state.AllVolumes) {
+		m.flushBriefly()
 		s, err := m.takeSnapshot(state.TakeSnapshot{Scheduled: true}, now)
 		if err != nil {
 			return err

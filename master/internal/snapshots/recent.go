@@ -49,15 +49,20 @@ func (m *Manager) readRecentWish() (w recentWish) {
 
 // followRecent takes a recent snapshot if one is due, and drops those that no command needs.
 func (m *Manager) followRecent(now time.Time) error {
+	w := m.readRecentWish()
+	isDue := m.isRecentDue(w, now) && !m.crowded.Load()
+	if isDue {
+		m.flushBriefly()
+	}
 	m.requests.Lock() // so that none is taken after recent=0 has dropped all
 	defer m.requests.Unlock()
-	w := m.readRecentWish()
+	w = m.readRecentWish()
 	for _, s := range listUnneeded(w.recent, w.keep, now, graceMinutes*m.Minute, m.reads.findLast) {
 		if err := m.dropSnapshot(s); err != nil {
 			return err
 		}
 	}
-	if !m.isRecentDue(w, now) || m.crowded.Load() {
+	if !isDue || !w.isOn {
 		return nil
 	}
 	m.minute, m.filled = now.Truncate(m.Minute), time.Time{} // if it has to yield, the next one waits

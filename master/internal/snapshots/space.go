@@ -36,6 +36,8 @@ type Room interface {
 	Refilling() bool
 	// Pinned returns the bytes of garbage in chunks that scheduled snapshots keep from compaction.
 	Pinned() int64
+	// RecentGarbage returns the bytes of garbage that go with the recent snapshots.
+	RecentGarbage() int64
 }
 
 // Yielded counts the snapshots that were dropped early in this term because disks were full, with
@@ -67,10 +69,22 @@ func (m *Manager) Yield() bool {
 // YieldRecent is Yield for a volume that has used up its share. Only the recent snapshots go.
 func (m *Manager) YieldRecent() bool {
 	_, all := m.readScheduleAndSnapshots()
-	if hasRecent(all) {
-		m.pressed.Store(true)
+	if !m.isRecentWorthDropping(all) {
+		return false
 	}
-	return hasRecent(all)
+	m.pressed.Store(true)
+	return true
+}
+
+// isRecentWorthDropping reports whether the recent snapshots take the room of a chunk.
+func (m *Manager) isRecentWorthDropping(all []state.Snapshot) bool {
+	bytes := m.Room.RecentGarbage()
+	for _, s := range all {
+		if s.Recent {
+			bytes += s.Bytes
+		}
+	}
+	return hasRecent(all) && bytes >= worthwhile
 }
 
 // IsCrowded reports whether the recent snapshots give way, as room is short.
@@ -158,14 +172,8 @@ func (m *Manager) isRoomComing(waited time.Duration) bool {
 // LowOnSpace, so that programs need not wait. A few bytes may stay until then.
 func (m *Manager) thinRecent(now time.Time) error {
 	_, all := m.readScheduleAndSnapshots()
-	var bytes int64
-	isFreeing := false
-	for _, s := range all {
-		if s.Recent {
-			bytes, isFreeing = bytes+s.Bytes, isFreeing || s.Going
-		}
-	}
-	costsRoom := bytes >= worthwhile && m.Room.IsCrowded() && !m.Room.Refilling()
+	isFreeing := slices.ContainsFunc(all, func(s state.Snapshot) bool { return s.Recent && s.Going })
+	costsRoom := m.isRecentWorthDropping(all) && m.Room.IsCrowded() && !m.Room.Refilling()
 	isCrowded := costsRoom || m.IsMasterCrowded()
 	m.crowded.Store(isCrowded)
 	recent := selectRecent(all)
