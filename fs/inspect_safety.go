@@ -44,7 +44,7 @@ func (v *Volume) Safety(ctx context.Context, path string) (*Safety, error) {
 
 // measureSafety is Safety with a limit on the names.
 func (v *Volume) measureSafety(ctx context.Context, path string, maxNames int) (*Safety, error) {
-	in, err := &v.inspector, v.flush(ctx)
+	in, err := &v.inspector, v.flush(ctx, false)
 	s := &Safety{Spare: lcfs.MaxReplicas, Unsaved: lcfs.KindOf(err) == lcfs.NoSpace}
 	if err != nil && !s.Unsaved {
 		return nil, err

@@ -231,7 +231,7 @@ func (v *Volume) reportUnsent(left *UnsentError) error {
 // FlushUnlessFull flushes the changes, but reports no losses. It returns the paths, as in
 // UnsentError, of the changes that stay in memory because the cluster or the volume has no room.
 func (v *Volume) FlushUnlessFull(ctx context.Context) (waiting []string) {
-	err := errors.Join(v.flush(ctx), v.salvager.Save(ctx))
+	err := errors.Join(v.flush(ctx, false), v.salvager.Save(ctx))
 	if errors.Is(err, lcfs.NoSpace) || errors.Is(err, lcfs.Quota) {
 		_, waiting = v.salvager.DescribeUnsent()
 	}

@@ -194,7 +194,6 @@ func (f *fakeMount) read(s grpc.BidiStreamingClient[wire.Up, wire.Down], answers
 			f.servers.Store(d.GetServers())
 		case d.GetAlive() != nil:
 			f.warned.Store(d.GetAlive().Scarce)
-		case d.GetFlush() != nil && len(unasked) > cap(unasked)/2: // one comes each minute
 		case d.Id == 0:
 			unasked <- d
 		default:

@@ -260,8 +260,8 @@ func testCleanUpRight(t *testing.T) {
 	wantSnapshots(t, m, name)
 }
 
-// TestGarbageGoesWithRecent has a chunk with two versions of a deleted file. A recent snapshot keeps
-// the second one, and so also the first.
+// TestGarbageGoesWithRecent has a chunk with two versions of a deleted file. A recent snapshot
+// keeps the second one, and so also the first.
 func TestGarbageGoesWithRecent(t *testing.T) { inVirtualTime(t, testGarbageGoesWithRecent) }
 
 func testGarbageGoesWithRecent(t *testing.T) {

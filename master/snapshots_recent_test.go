@@ -86,8 +86,8 @@ func (c *recentCluster) readVersions() map[string]bool {
 	return versions
 }
 
-// TestVersionsComeBack overwrites or replaces one file after another, so that each version lives for
-// two periods.
+// TestVersionsComeBack overwrites or replaces one file after another, so that each version lives
+// for two periods.
 func TestVersionsComeBack(t *testing.T) { inVirtualTime(t, testVersionsComeBack) }
 
 func testVersionsComeBack(t *testing.T) {
@@ -173,7 +173,8 @@ func TestRecentAcrossLeaders(t *testing.T) {
 			stop()
 			m = nextLeader(t, masters)
 			time.Sleep(time.Until(written.Add(65 * time.Second)))
-			later := slices.DeleteFunc(listRecent(m), func(s *wire.Snapshot) bool { return s.Taken < written.UnixNano() })
+			isEarlier := func(s *wire.Snapshot) bool { return s.Taken < written.UnixNano() }
+			later := slices.DeleteFunc(listRecent(m), isEarlier)
 			if len(later) != 1 {
 				t.Errorf("after 65 seconds, these snapshots have the file: %v", later)
 			}

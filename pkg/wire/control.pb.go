@@ -1693,6 +1693,7 @@ type Hello struct {
 	Compression   bool                   `protobuf:"varint,25,opt,name=compression,proto3" json:"compression,omitempty"`              // the mount reads compressed extents
 	EndedSid      []byte                 `protobuf:"bytes,26,opt,name=ended_sid,json=endedSid,proto3" json:"ended_sid,omitempty"`     // the mount's previous session, which has held these locks; programs still want them:
 	DoubtfulLocks []*Lock                `protobuf:"bytes,27,rep,name=doubtful_locks,json=doubtfulLocks,proto3" json:"doubtful_locks,omitempty"`
+	BriefFlushes  bool                   `protobuf:"varint,28,opt,name=brief_flushes,json=briefFlushes,proto3" json:"brief_flushes,omitempty"` // the mount knows Flush.brief
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1914,6 +1915,13 @@ func (x *Hello) GetDoubtfulLocks() []*Lock {
 		return x.DoubtfulLocks
 	}
 	return nil
+}
+
+func (x *Hello) GetBriefFlushes() bool {
+	if x != nil {
+		return x.BriefFlushes
+	}
+	return false
 }
 
 // LogPosition names an applied command in the masters' log. Mounts and chunkservers keep the newest
@@ -5308,9 +5316,11 @@ func (x *Place) GetNow() bool {
 }
 
 // Flush asks a mount to send all changes of its programs, before a snapshot. Flushed confirms that.
+// brief: nobody waits for that snapshot, so the mount leaves the kernel's mapped pages alone.
 type Flush struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Brief         bool                   `protobuf:"varint,2,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5350,6 +5360,13 @@ func (x *Flush) GetNumber() uint64 {
 		return x.Number
 	}
 	return 0
+}
+
+func (x *Flush) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
 }
 
 type Flushed struct {
@@ -14956,7 +14973,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"foundNames\x12#\n" +
 	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
 	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
-	"\x04body\"\xec\x05\n" +
+	"\x04body\"\x91\x06\n" +
 	"\x05Hello\x12\x10\n" +
 	"\x03sid\x18\x01 \x01(\fR\x03sid\x12\x14\n" +
 	"\x05mount\x18\x02 \x01(\tR\x05mount\x12\x12\n" +
@@ -14986,7 +15003,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\avolumes\x18\x18 \x01(\bR\avolumes\x12 \n" +
 	"\vcompression\x18\x19 \x01(\bR\vcompression\x12\x1b\n" +
 	"\tended_sid\x18\x1a \x01(\fR\bendedSid\x124\n" +
-	"\x0edoubtful_locks\x18\x1b \x03(\v2\r.lcfs.v1.LockR\rdoubtfulLocks\"o\n" +
+	"\x0edoubtful_locks\x18\x1b \x03(\v2\r.lcfs.v1.LockR\rdoubtfulLocks\x12#\n" +
+	"\rbrief_flushes\x18\x1c \x01(\bR\fbriefFlushes\"o\n" +
 	"\vLogPosition\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -15266,9 +15284,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x14\n" +
 	"\x05mount\x18\x03 \x01(\tR\x05mount\x12\x0e\n" +
 	"\x02at\x18\x04 \x01(\x03R\x02at\x12\x10\n" +
-	"\x03now\x18\x05 \x01(\bR\x03now\"\x1f\n" +
+	"\x03now\x18\x05 \x01(\bR\x03now\"5\n" +
 	"\x05Flush\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\"7\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"7\n" +
 	"\aFlushed\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\"\x0f\n" +

@@ -13,7 +13,7 @@ import (
 func TestFlushForSnapshot(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
 		sent := make(chan error)
-		cfg.Flush = func(ctx context.Context) error {
+		cfg.Flush = func(ctx context.Context, _ bool) error {
 			select {
 			case err := <-sent:
 				return err

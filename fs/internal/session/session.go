@@ -107,9 +107,9 @@ type Config struct {
 	// OldKeyring reports whether the mount refuses the masters' keyring, and keep-alives carry the
 	// answer. It must take no lock. nil = never.
 	OldKeyring func() bool
-	// Flush sends all changes of programs to the masters, before a snapshot that a person has asked
-	// for. If it is nil, the snapshot is taken without this mount's pending changes.
-	Flush func(context.Context) error
+	// Flush sends all changes of programs to the masters, before a snapshot; isBrief is
+	// wire.Flush.Brief. If it is nil, the snapshot is taken without this mount's pending changes.
+	Flush func(ctx context.Context, isBrief bool) error
 	Tally *tally.Counter // counts the operations of programs, for the masters; nil = none are reported
 	// Prober gets the list of chunkservers and the leader's heartbeats, and keep-alives carry its
 	// findings; nil = none.

@@ -102,7 +102,7 @@ func (s *Session) handleUnsolicited(st *stream, d *wire.Down) error {
 	case *wire.Down_Compact:
 		s.cfg.Events.Compact(b.Compact)
 	case *wire.Down_Flush:
-		s.returns.Go(func() { s.flushAndConfirm(st, b.Flush.Number) })
+		s.returns.Go(func() { s.flushAndConfirm(st, b.Flush) })
 	case *wire.Down_Grant:
 		s.handleGrant(b.Grant)
 	case *wire.Down_Recall:
@@ -169,9 +169,9 @@ func (s *Session) sendLeaseReturn(r *wire.Returned) {
 
 // flushAndConfirm flushes the changes of programs, and confirms that on the stream that asked. A
 // later stream knows nothing of the request.
-func (s *Session) flushAndConfirm(st *stream, number uint64) {
-	r := &wire.Flushed{Number: number}
-	if err := s.cfg.Flush(st.Context()); err != nil {
+func (s *Session) flushAndConfirm(st *stream, request *wire.Flush) {
+	r := &wire.Flushed{Number: request.Number}
+	if err := s.cfg.Flush(st.Context(), request.Brief); err != nil {
 		r.Error = err.Error()
 	}
 	s.mu.Lock()

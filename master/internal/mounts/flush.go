@@ -14,12 +14,20 @@ import (
 // so or ctx ends. It returns HOST:PATH of each mount that did not confirm, such as an older or an
 // absent one.
 func (vs *Volumes) Flush(ctx context.Context, scope state.Scope) (without []string) {
+	return vs.flushMounts(ctx, scope, false)
+}
+
+// FlushBriefly is Flush for each minute, and for all volumes. It leaves out the stores through
+// mappings, the mounts of 0.5, which would send these too, and the mounts that still owe an answer.
+func (vs *Volumes) FlushBriefly(ctx context.Context) { vs.flushMounts(ctx, state.AllVolumes, true) }
+
+func (vs *Volumes) flushMounts(ctx context.Context, scope state.Scope, isBrief bool) (without []string) {
 	var known []state.Session
 	vs.term.View(func(v *state.View) { known = v.Within(scope).Sessions() })
-	number := vs.flushes.Add(1)
+	request := &wire.Flush{Number: vs.flushes.Add(1), Brief: isBrief}
 	done := make([]chan bool, len(known))
 	for i, s := range known {
-		done[i] = vs.requestFlush(&s, number)
+		done[i] = vs.requestFlush(&s, request)
 	}
 	for i, s := range known {
 		ok := false
@@ -36,7 +44,7 @@ func (vs *Volumes) Flush(ctx context.Context, scope state.Scope) (without []stri
 }
 
 // requestFlush asks one mount to flush. The channel reports whether the mount sent everything.
-func (vs *Volumes) requestFlush(s *state.Session, number uint64) chan bool {
+func (vs *Volumes) requestFlush(s *state.Session, request *wire.Flush) chan bool {
 	done := make(chan bool, 1)
 	var t *mountStream
 	if all := vs.find(s.Volume()); all != nil {
@@ -44,11 +52,11 @@ func (vs *Volumes) requestFlush(s *state.Session, number uint64) chan bool {
 		t = all.byID[s.SID]
 		all.mu.Unlock()
 	}
-	if t == nil || !t.flushing.add(number, done) {
+	if t == nil || !t.flushing.add(request, done) {
 		done <- false
 		return done
 	}
-	t.out.push(&wire.Down{Body: &wire.Down_Flush{Flush: &wire.Flush{Number: number}}})
+	t.out.push(&wire.Down{Body: &wire.Down_Flush{Flush: request}})
 	return done
 }
 
@@ -85,21 +93,24 @@ func (t *mountStream) answerFlushes(ids []uint64) {
 type flushWaiters struct {
 	mu    sync.Mutex
 	waits map[uint64]chan bool // nil if the mount is too old to flush on request, or has gone
+
+	knowsBrief bool
 }
 
-func (f *flushWaiters) open() {
+func (f *flushWaiters) open(knowsBrief bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.waits = map[uint64]chan bool{}
+	f.waits, f.knowsBrief = map[uint64]chan bool{}, knowsBrief
 }
 
-func (f *flushWaiters) add(number uint64, done chan bool) bool {
+func (f *flushWaiters) add(request *wire.Flush, done chan bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.waits == nil {
+	takesBrief := f.knowsBrief && len(f.waits) == 0
+	if f.waits == nil || request.Brief && !takesBrief {
 		return false
 	}
-	f.waits[number] = done
+	f.waits[request.Number] = done
 	return true
 }
 

@@ -92,8 +92,9 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 // volume, which would look for another root.
 func (t *mountStream) identifyMount(h *wire.Hello) error {
 	t.sid, t.readOnly, t.bindsKeys, t.reserves = lcfs.SessionID(h.Sid), h.ReadOnly, h.BindsKeys, h.Projects
-	if t.readsSlots = h.Compression; h.Flushes {
-		t.flushing.open()
+	t.readsSlots = h.Compression
+	if h.Flushes {
+		t.flushing.open(h.BriefFlushes)
 	}
 	if err := t.verifyMemberKey(h); err != nil {
 		return err

@@ -69,7 +69,7 @@ func (m *Manager) Flush(ctx context.Context, scope state.Scope) (without []strin
 func (m *Manager) flushBriefly() {
 	ctx, cancel := wait.WithTimeout(m.Term.Context(), min(brieflyFor, m.Minute/4))
 	defer cancel()
-	m.Mounts.Flush(ctx, state.AllVolumes)
+	m.Mounts.FlushBriefly(ctx)
 }
 
 // checkMayTake returns an error if a manual snapshot of this name is not allowed.

@@ -11,7 +11,7 @@ import (
 )
 
 // stallingMounts has one mount, which confirms a flush a second after a stall of the leader.
-type stallingMounts struct{}
+type stallingMounts struct{ Mounts }
 
 func (stallingMounts) Flush(ctx context.Context, _ state.Scope) []string {
 	if wait.FeignStall(time.Minute); wait.Sleep(ctx, time.Second) != nil {

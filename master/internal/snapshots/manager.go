@@ -37,6 +37,8 @@ type Mounts interface {
 	// Flush asks the mounts in a scope to send their pending changes, and returns when they have or
 	// ctx ends. It names the mounts that did not confirm.
 	Flush(ctx context.Context, scope state.Scope) (without []string)
+	// FlushBriefly is a Flush of all volumes that is cheap enough for each minute.
+	FlushBriefly(ctx context.Context)
 }
 
 // Manager takes, drops and frees snapshots, by the schedule and on request.

@@ -71,9 +71,13 @@ func TestGolden(t *testing.T) {
 		recentRecords())...) {
 		fmt.Fprintf(&out, "%T %x\n", r, encodeRecord(nil, r))
 	}
+	compareWithGolden(t, out.String())
+}
+
+func compareWithGolden(t *testing.T, got string) {
 	path := filepath.Join("testdata", "rows.golden")
 	if *update {
-		if err := os.WriteFile(path, []byte(out.String()), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -81,8 +85,8 @@ func TestGolden(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out.String() != string(want) {
-		t.Fatalf("layouts changed: %s", firstDifference(string(want), out.String()))
+	if got != string(want) {
+		t.Fatalf("layouts changed: %s", firstDifference(string(want), got))
 	}
 }
 

@@ -129,6 +129,13 @@ func describeRow(key, val []byte) string {
 		return fmt.Sprintf("token %c", key[1])
 	case tKeyring:
 		return fmt.Sprintf("keyring %d", mustParse(key, val, parseRecord[Keyring]).Serial)
+	}
+	return describeFeatureRow(key, val)
+}
+
+// describeFeatureRow is describeRow for snapshots and projects.
+func describeFeatureRow(key, val []byte) string {
+	switch table(key[0]) {
 	case tSnapshot:
 		return describeSnapshot(mustParse(key, val, parseRecord[Snapshot]))
 	case tSchedule:
