@@ -107,7 +107,8 @@ func (f *flushWaiters) add(request *wire.Flush, done chan bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	takesBrief := f.knowsBrief && len(f.waits) == 0
-	if f.waits == nil || request.Brief && !takesBrief {
+	isSkipped := request.Brief && !takesBrief
+	if f.waits == nil || isSkipped {
 		return false
 	}
 	f.waits[request.Number] = done
