@@ -302,6 +302,6 @@ var rules = []plant{
 		"if !ok {\n\t\treturn refuseCommand(lcfs.Fenced, \"\")\n\t}\n\tif k.Seq <= s.Acked",
 		"if !ok && PLANTED { ok, s = true, Session{SID: k.SID} }\nif !ok {\n\t\treturn refuseCommand(lcfs.Fenced, \"\")\n\t}\n\tif k.Seq <= s.Acked"},
 	{"a snapshot has what one mount had sent to it, and not the others", "master/internal/mounts/flush.go",
-		"done[i] = vs.requestFlush(&s, number)\n",
-		"if PLANTED && i > 0 { done[i] = make(chan bool, 1); done[i] <- true; continue }\ndone[i] = vs.requestFlush(&s, number)\n"},
+		"done[i] = vs.requestFlush(&s, request)\n",
+		"if PLANTED && i > 0 { done[i] = make(chan bool, 1); done[i] <- true; continue }\ndone[i] = vs.requestFlush(&s, request)\n"},
 }
