@@ -114,8 +114,6 @@ func (r *rig) checkChanges(args []string, want ...string) {
 	for _, c := range report.Changes {
 		got = append(got, cmp.Or(c.Change, c.Action)+" "+filepath.Base(c.Path))
 	}
-	// A recent snapshot may lie between the creation of the note and its bytes.
-	got = slices.DeleteFunc(got, func(change string) bool { return change == "changed note" })
 	slices.Sort(got)
 	if !slices.Equal(slices.Compact(got), want) {
 		r.Fatalf("lcfs %s should list %q, but prints %s", args[0], want, out)
