@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lcfs/chunkserver"
+	"lcfs/internal/synclog"
 	"lcfs/master"
 	"lcfs/pkg/client"
 	"lcfs/pkg/disk"
@@ -248,6 +249,9 @@ func (c *Cluster) Network() client.Network {
 	n.Inside = c.master.Network().Inside
 	return n
 }
+
+// SyncLog returns the value of fs.Config.SyncLog for the mounts in this process.
+func (c *Cluster) SyncLog() *synclog.Log { return c.master.SyncLog() }
 
 // CID returns the cluster's id.
 func (c *Cluster) CID() lcfs.ClusterID { return c.master.CID() }

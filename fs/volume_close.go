@@ -106,5 +106,6 @@ func (v *Volume) shutDown(ctx context.Context) error {
 	v.servers.Close()
 	v.cache.close()
 	v.endHandover()
+	v.releaseSyncLog()
 	return err
 }

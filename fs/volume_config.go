@@ -8,6 +8,7 @@ import (
 
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/handover"
+	"lcfs/internal/synclog"
 	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
@@ -55,6 +56,9 @@ type Config struct {
 	// directory in which Close leaves the changes that the servers have not taken, sealed. Each
 	// writable volume saves the changes that it finds there in lost+found. "" = they are lost
 	UnsentDir string
+	// SyncLog is embedded.Cluster.SyncLog of a cluster in this process; nil = each fsync makes a
+	// commit. After a crash, the cluster may serve no volume until one with this field has opened.
+	SyncLog *synclog.Log
 	// NoSalvage drops the changes that the servers do not take, and saves none in lost+found.
 	// OpenKeyDir then leaves UnsentDir empty. It is for programs that keep their data until a Sync.
 	NoSalvage bool

@@ -31,11 +31,15 @@ type pageCache interface {
 
 // guardStoresOfSession implements session.Config.Ending.
 func (v *Volume) guardStoresOfSession() (collect func()) {
+	v.mu.Lock()
+	if v.joined {
+		v.data.NoteSessionEnd()
+	}
+	v.mu.Unlock()
 	kernel := v.kernel.Load()
 	if kernel == nil {
 		return func() {}
 	}
-	v.data.NoteSessionEnd()
 	// other mounts have got none of the session's locks before its trust expired
 	return v.guardStores(kernel, v.session.Now().Add(min(0, v.session.Trust())).UnixNano())
 }

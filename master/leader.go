@@ -95,13 +95,15 @@ func (l *leader) createParts() (err error) {
 	l.capacity = capacity.New(l.term, m.self)
 	l.mounts, err = mounts.New(mounts.Config{Term: l.term, Servers: l.servers, Chunks: l.replicas, Metrics: m.metrics,
 		Ports: l.servers, CheckMemory: l.rollback.checkMountPosition, Fault: m.cfg.Fault, Capacity: l.capacity,
+		SyncLog: m.self.SyncLog,
 		ShutOut: func(machine string) bool { return l.admin.RefuseMachine(machine) }})
 	if err != nil {
 		l.servers.Close()
 		return err
 	}
 	l.snapshots = snapshots.New(snapshots.Config{Term: l.term, Mounts: l.mounts, Room: l.replicas,
-		IsMasterCrowded: l.capacity.IsCrowded, IsMasterShort: l.capacity.IsAnyScarce, Minute: m.cfg.Minute})
+		IsMasterCrowded: l.capacity.IsCrowded, IsMasterShort: l.capacity.IsAnyScarce, Minute: m.cfg.Minute,
+		SyncLog: m.self.SyncLog})
 	l.reporter = &report.Reporter{Term: l.term, Self: m.self, Mounts: l.mounts, Servers: l.servers,
 		MasterStarts: make(chan struct{}, 1), Capacity: l.capacity,
 		Replicas: l.replicas, Snapshots: l.snapshots, Rollback: l.rollback, Certificate: m.gate.Certificate,

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/synclog"
 	"lcfs/internal/version"
 	"lcfs/internal/wait"
 	"lcfs/master/internal/access"
@@ -72,6 +73,10 @@ func Run(ctx context.Context, c Config, ready func(*Master)) error {
 		return err
 	}
 	defer dir.Close()
+	syncLog, err := openSyncLog(c, dir)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var once sync.Once
@@ -82,7 +87,7 @@ func Run(ctx context.Context, c Config, ready func(*Master)) error {
 	}
 	for err = errAnew; errors.Is(err, errAnew) && ctx.Err() == nil; {
 		if err = dir.Forget(); err == nil {
-			err = runOnce(ctx, cancel, c, dir, readyOnce)
+			err = runOnce(ctx, cancel, newMaster(c, dir, syncLog), readyOnce)
 		}
 	}
 	if errors.Is(err, errAnew) {
@@ -91,11 +96,11 @@ func Run(ctx context.Context, c Config, ready func(*Master)) error {
 	return cmp.Or(fatalCause(ctx), err)
 }
 
-func newMaster(c Config, dir *datadir.Dir) *Master {
+func newMaster(c Config, dir *datadir.Dir, syncLog *synclog.Log) *Master {
 	m := &Master{cfg: c, log: c.logger(), serving: make(chan struct{})}
 	m.parting.m, m.duplication.m = m, m
 	m.self = &local.Master{ID: lcfs.ServerID(dir.Identity.ID), Dir: dir, Network: c.Network, Log: m.log,
-		Told:    c.Masters,
+		Told: c.Masters, SyncLog: syncLog,
 		Process: rand.Uint64(), Private: c.Private, Parted: m.parting.describe,
 		Version: cmp.Or(c.Version, version.Current())}
 	m.gate = access.NewGate(m.self, func() bool { return m.leading.Load() != nil })
@@ -109,8 +114,8 @@ func newMaster(c Config, dir *datadir.Dir) *Master {
 	return m
 }
 
-func runOnce(ctx context.Context, cancel func(error), c Config, dir *datadir.Dir, ready func(*Master)) (err error) {
-	m := newMaster(c, dir)
+func runOnce(ctx context.Context, cancel func(error), m *Master, ready func(*Master)) (err error) {
+	m.self.SyncLog.SetGuard(m.allowsSyncLog)
 	done := make(chan error, 1)
 	go func() {
 		err := m.run(ctx, cancel, ready)

@@ -40,7 +40,7 @@ var layers = []struct {
 	{folders: []string{"internal/offsite"}},
 	{folders: []string{"pkg/client", "internal/lane", "internal/reach", "internal/plainhttp"}},
 	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki"}},
-	{folders: []string{"pkg/keys", "internal/status", "internal/keydir", "internal/rundir"}},
+	{folders: []string{"pkg/keys", "internal/synclog", "internal/status", "internal/keydir", "internal/rundir"}},
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance", "internal/clustersetting", "internal/election", "internal/when",

@@ -52,5 +52,6 @@ type Config struct {
 	Log       *slog.Logger // nil = none
 	Now       func() time.Time
 	Shared    *handover.Memory // holds the uncommitted bytes, for the next process; nil = none
-	Fault     *fault.Set       // point: filedata.copied
+	Fault     *fault.Set       // points: filedata.copied, synclog.written, synclog.committed
+	SyncLog   *SyncLog         // nil = each fsync makes a commit
 }

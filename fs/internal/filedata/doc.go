@@ -20,6 +20,25 @@
 // learns of each new version of its record (NoteVersion), whatever the metadata cache forgets.
 // The pages of an open file outlive the end of a session, under the same check (write_guard.go).
 //
+// # The sync log
+//
+// On a local volume, fsync may give a file's new bytes to the sync log (package synclog), and leave
+// them dirty (write_synclog.go). The file is then logged, until a checkpoint has committed its
+// bytes and ended its records. After a crash, the next mount makes the bytes of the records dirty
+// again (write_replay.go). These rules keep a replay right:
+//
+//   - The records and the committed extents together have all bytes that fsync has confirmed. So an
+//     entry has all ranges that were written since the file's last entry. If a flush has taken one
+//     of them out of memory, fsync makes a commit.
+//   - A flush that a caller waits for ends the records of its files, and these get no new entry
+//     until it returns. Truncation, holes, copies, a new mtime, a rename and the return of a lease
+//     all begin with such a flush. So a replay undoes none of them.
+//   - A background flush ends no record. A replay may thus replace bytes that no fsync has
+//     confirmed, with the confirmed ones.
+//   - The bytes of a logged file are never given up. After any failure of a job they are dirty
+//     again, and they outlive the session. A file has few of them: a write that would not fit into
+//     the next entry ends the records first.
+//
 // # Reading
 //
 // A read takes dirty bytes first, then bytes in flight, then extents (read.go). The order matters,
@@ -102,8 +121,9 @@
 //
 // # Goroutines and locks
 //
-// Run flushes in the background. Each span that is being fetched has a goroutine. Close waits
-// for these goroutines and for those of chunkio. Lock order: file.mu first, then Data.mu,
-// budget.mu, sendMeter.mu, cache.mu, the lock of the Writer or the lock of Config.Losses.
-// prefetchQueue.mu comes before cache.mu. No lock is held over a request.
+// Run flushes in the background, and has a goroutine for checkpoints. Each span that is being
+// fetched has a goroutine. Close waits for these goroutines and for those of chunkio. Lock order:
+// the turn of checkpoints, file.mu, then Data.mu, budget.mu, sendMeter.mu, cache.mu, or the lock of
+// the Writer, of the sync log or of Config.Losses.
+// prefetchQueue.mu comes before cache.mu. No mutex is held over a request.
 package filedata

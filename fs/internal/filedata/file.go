@@ -45,11 +45,16 @@ type file struct {
 	mapped  bool      // the file has got pages from a mapping
 	waiting int64     // the memory of the file, while it has bytes that have found no room
 	failed  time.Time // when bytes last found no room
+	whyWait error     // the error of a flush that leaves these bytes waiting
 	// when the dirty bytes began to wait, in nanoseconds since 1970; 0: they have not waited
 	waitsSince   int64
 	history      contentHistory // while the file is mapped or guarded
 	guards       int            // calls of GuardStores that have not ended
 	guardedSince int64          // of the first of these calls
+
+	// see write_synclog.go
+	logged  logState
+	flushes int // that callers wait for; the file gets no entry meanwhile
 
 	record handover.Record // see inherit.go
 }
@@ -81,12 +86,13 @@ func bytesOf(it ranges.Item[piece]) []byte {
 
 // isClean reports whether f can be forgotten. The caller holds the last pin, or mu.
 func (f *file) isClean() bool {
-	return f.dirty.Len() == 0 && len(f.jobs) == 0
+	return f.dirty.Len() == 0 && len(f.jobs) == 0 && !f.isLogged()
 }
 
 // write copies p into dirty ranges and returns how much memory it allocated. The caller holds mu.
 func (f *file) write(off int64, p []byte) (took int64) {
 	r := lcfs.Range{Off: off, Len: int64(len(p))}
+	f.noteUnlogged(r)
 	if f.dirty.Len() == 0 {
 		f.since = f.d.cfg.Now()
 	}
@@ -165,6 +171,11 @@ func (f *file) dropDirty(r lcfs.Range) {
 func (f *file) copyUncommitted(off int64, dst []byte) (rest []lcfs.Range, end int64) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
+	return f.fillFromMemory(off, dst), max(f.dirty.End(), f.flushing.End())
+}
+
+// fillFromMemory does the copying of copyUncommitted. The caller holds mu.
+func (f *file) fillFromMemory(off int64, dst []byte) (rest []lcfs.Range) {
 	fill := func(m *ranges.Map[piece], r lcfs.Range) []lcfs.Range {
 		for _, it := range m.Touching(r) {
 			c := it.Intersect(r)
@@ -175,5 +186,5 @@ func (f *file) copyUncommitted(off int64, dst []byte) (rest []lcfs.Range, end in
 	for _, g := range fill(&f.dirty, lcfs.Range{Off: off, Len: int64(len(dst))}) {
 		rest = append(rest, fill(&f.flushing, g)...)
 	}
-	return rest, max(f.dirty.End(), f.flushing.End())
+	return rest
 }

@@ -47,6 +47,7 @@ type Data struct {
 	soonDue  chan struct{} // signals that the files in soon have waited for soonAfter
 
 	firstLiveSession atomic.Uint64 // sessions with lower numbers have ended; see NoteSessionEnd
+	checkpoints      checkpoints
 
 	loads      slots        // requests that reads wait for
 	prefetches slots        // other requests
@@ -104,6 +105,7 @@ func New(cfg Config) *Data {
 
 		soonDue: make(chan struct{}, 1),
 	}
+	d.checkpoints.turn = make(slots, 1)
 	d.mem.allowed = d.allowedBytes
 	d.meter.most, d.meter.roundTrip = d.mem.Limit(), func() time.Duration { return d.cfg.Line().RoundTrip }
 	d.meter.limit.Store(firstLimit)
@@ -125,6 +127,9 @@ func New(cfg Config) *Data {
 // remaining dirty data is lost, so call Flush first.
 func (d *Data) Run(ctx context.Context) error {
 	defer d.Close()
+	var logging sync.WaitGroup
+	defer logging.Wait()
+	logging.Go(func() { d.runCheckpoints(ctx) })
 	second := wait.NewTicker(time.Second)
 	defer second.Stop()
 	hurried := d.cfg.Now()

@@ -193,7 +193,7 @@ func (d *Data) Inherit() error {
 		}
 	}
 	d.inheritLost()
-	return nil
+	return d.inheritSyncLog()
 }
 
 func partRange(r handover.Record) lcfs.Range {

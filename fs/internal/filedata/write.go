@@ -77,6 +77,9 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rule
 	if off < 0 || off > lcfs.MaxFileSize-int64(len(p)) {
 		return &lcfs.Error{Op: "write", Kind: lcfs.TooLarge, Ino: ino}
 	}
+	if err := d.endRecordsBeforeWrite(ctx, ino, len(p)); err != nil {
+		return err
+	}
 	d.sendEarlierFiles(ino, off, len(p))
 	who := shares.PartyOf(ctx)
 	counted, err := d.mem.awaitRoom(ctx, who, len(p), d.requestFlushAll)
@@ -139,6 +142,7 @@ type job struct {
 	kept     bool          // file.salvageUncommitted has passed a copy to Config.Keep
 	reported bool          // file.dropAsLost has reported the job as lost
 	waits    bool          // the bytes have found no room, and are dirty again; set before done is closed
+	whyWait  error         // as in file
 	outlives bool          // as waits, but the job's session has ended
 	session  uint64        // in which the job began
 	done     chan struct{} // closed when the file knows the outcome
@@ -146,6 +150,9 @@ type job struct {
 	waitsSince int64       // as in file
 	overtaken  atomic.Bool // the commit has skipped the job; see requireUnchangedSince
 }
+
+// isPending reports whether the job's bytes have not been given up. The caller holds file.mu.
+func (j *job) isPending() bool { return !j.reported && !j.overtaken.Load() }
 
 // startJobs hands the dirty bytes of r to the writer, in jobs modelled on proto. It skips bytes
 // whose older version is in flight, because commits may come in any order and so must not overlap.
@@ -263,6 +270,10 @@ func (f *file) finishJob(j *job, err error) {
 	f.mu.Lock()
 	j.outlives = err != nil && f.mayTryInNextSession(j)
 	j.waits = f.mayWaitForRoom(j, err)
+	if j.waits {
+		j.whyWait = f.explainWait(err)
+		f.whyWait = j.whyWait
+	}
 	if err != nil && !j.waits && !j.outlives {
 		if j.overtaken.Load() {
 			f.d.cfg.Overtaken(f.ino)

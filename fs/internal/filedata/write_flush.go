@@ -1,6 +1,7 @@
 package filedata
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -77,17 +78,19 @@ func (d *Data) WriteOutIf(ctx context.Context, which func(lcfs.Ino) bool) error 
 	return d.flushFiles(ctx, files, everything)
 }
 
-// LoseDirty drops all dirty data that is neither in flight nor under GuardStores. Call it when the
-// session has ended; err says why.
+// LoseDirty drops all dirty data that is neither in flight, nor under GuardStores, nor of a logged
+// file. Call it when the session has ended; err says why.
 func (d *Data) LoseDirty(err error) {
 	d.writer.RetireChunks()
 	files := d.pinAll()
 	defer unpinAll(files)
 	for _, f := range files {
 		f.mu.Lock()
-		if f.isGuarded() {
+		switch {
+		case f.isGuarded():
 			f.guardPendingBytes()
-		} else if f.dirty.Len() > 0 || f.flushing.Len() > 0 {
+		case f.isLogged():
+		case f.dirty.Len() > 0 || f.flushing.Len() > 0:
 			f.dropAsLost(err)
 			for _, it := range f.flushing.All() { // the next process must not commit them in a later session
 				it.Value.buf.record.Hide()
@@ -116,7 +119,14 @@ func (d *Data) flushFiles(ctx context.Context, files []*file, r lcfs.Range) erro
 }
 
 // flushFilesAs is flushFiles with jobs that are modelled on proto.
-func (d *Data) flushFilesAs(ctx context.Context, files []*file, r lcfs.Range, proto chunkio.Job) (waiting error) {
+func (d *Data) flushFilesAs(ctx context.Context, files []*file, r lcfs.Range, proto chunkio.Job) error {
+	resume, err := d.endRecords(ctx, files)
+	defer resume()
+	return cmp.Or(d.commitFiles(ctx, files, r, proto), err)
+}
+
+// commitFiles is flushFilesAs without the sync log.
+func (d *Data) commitFiles(ctx context.Context, files []*file, r lcfs.Range, proto chunkio.Job) (waiting error) {
 	// The first round skips bytes whose older version is still in flight. The second round takes
 	// them.
 	for left, round := true, 0; left && round < 2; round++ {
@@ -125,7 +135,7 @@ func (d *Data) flushFilesAs(ctx context.Context, files []*file, r lcfs.Range, pr
 		for _, f := range files {
 			f.mu.Lock()
 			if f.isBackingOff() {
-				waiting = noRoomError(f.ino)
+				waiting = f.whyWait
 			} else if r.Len > 0 {
 				left = f.startJobs(r, proto) || left
 			}
@@ -136,7 +146,7 @@ func (d *Data) flushFilesAs(ctx context.Context, files []*file, r lcfs.Range, pr
 			return err
 		}
 		if i := slices.IndexFunc(wait, (*job).isWaitingForRoom); i >= 0 {
-			waiting = noRoomError(wait[i].Ino)
+			waiting = wait[i].whyWait
 		}
 		if slices.ContainsFunc(wait, func(j *job) bool { return j.outlives }) {
 			time.Sleep(sessionPause)
@@ -253,12 +263,13 @@ func (d *Data) PrepareTruncate(ctx context.Context, ino lcfs.Ino, size int64) er
 }
 
 // Truncate drops the dirty bytes from offset size on, and never waits. It does nothing and returns
-// false if a job in flight reaches beyond size; call PrepareTruncate then. The caller truncates the
-// committed extents, and blocks writes meanwhile.
+// false if a job in flight reaches beyond size, or if the file is logged; call PrepareTruncate
+// then. The caller truncates the committed extents, and blocks writes meanwhile.
 func (d *Data) Truncate(ino lcfs.Ino, size int64) (done bool) {
 	done = true
 	withLockedFile(d, ino, func(f *file) {
-		if done = len(f.appendJobsInFlight(nil, size)) == 0; done {
+		done = len(f.appendJobsInFlight(nil, size)) == 0 && !f.isLogged()
+		if done {
 			f.dropDirty(lcfs.Range{Off: size, Len: lcfs.MaxFileSize - size})
 			f.run = lcfs.Range{}
 		}
@@ -266,10 +277,14 @@ func (d *Data) Truncate(ino lcfs.Ino, size int64) (done bool) {
 	return done
 }
 
-// Forget drops the dirty data and the recorded losses of a deleted inode.
+// Forget drops the dirty data and the recorded losses of a deleted inode. A logged file keeps its
+// bytes until their commit skips them, as the deletion may still be lost.
 func (d *Data) Forget(ino lcfs.Ino) {
 	withLockedFile(d, ino, func(f *file) {
 		f.mapped = false
+		if f.isLogged() {
+			return
+		}
 		f.setWaitingBytes(0) // jobs in flight will not come back
 		f.dropDirty(everything)
 	})

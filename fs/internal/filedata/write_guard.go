@@ -78,6 +78,6 @@ func (f *file) guardPendingBytes() {
 // mayTryInNextSession reports whether the bytes of a failed job become dirty again, because its
 // session has ended. The caller holds mu.
 func (f *file) mayTryInNextSession(j *job) bool {
-	return f.mapped && j.waitsSince != 0 && !j.reported && !j.overtaken.Load() &&
-		j.session < f.d.firstLiveSession.Load()
+	isGuardedStore := f.mapped && j.waitsSince != 0 && j.isPending()
+	return (isGuardedStore || f.mustKeepBytes(j)) && j.session < f.d.firstLiveSession.Load()
 }

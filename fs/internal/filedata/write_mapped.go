@@ -46,8 +46,14 @@ func (d *Data) RefuseMapped(ino lcfs.Ino, why error) {
 
 // mayWaitForRoom reports whether the bytes of a failed job may wait. If so, the file's memory
 // counts as waiting. A quarter of the budget never waits, so that other writes find memory. The
-// caller holds mu.
+// bytes of a logged file wait after any failure. The caller holds mu.
 func (f *file) mayWaitForRoom(j *job, why error) bool {
+	if why != nil && f.mustKeepBytes(j) {
+		if !j.outlives {
+			f.setWaitingBytes(f.bufferBytes())
+		}
+		return !j.outlives
+	}
 	if !f.mapped || j.reported || lcfs.KindOf(why) != lcfs.NoSpace {
 		return false
 	}
@@ -182,7 +188,12 @@ func (f *file) isBackingOff() bool {
 	return f.waiting > 0 && f.dirty.Len() > 0 && f.d.cfg.Now().Sub(f.failed) < restAfter
 }
 
-// noRoomError is the error of a flush that leaves bytes waiting.
-func noRoomError(ino lcfs.Ino) error {
-	return lcfs.Errorf("flush", lcfs.NoSpace, "stores through a mapping of inode %d wait in memory for room", ino)
+// explainWait returns the error of a flush that leaves bytes waiting, after their job has failed.
+// The caller holds mu.
+func (f *file) explainWait(failure error) error {
+	if f.isLogged() {
+		return lcfs.Errorf("flush", lcfs.KindOf(failure), "synced writes of inode %d wait in the sync log: %v", f.ino,
+			failure)
+	}
+	return lcfs.Errorf("flush", lcfs.NoSpace, "stores through a mapping of inode %d wait in memory for room", f.ino)
 }

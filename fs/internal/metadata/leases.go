@@ -274,6 +274,21 @@ func (v *DB) Flush(ctx context.Context) error {
 	return cmp.Or(v.journal.flush(ctx), broken)
 }
 
+// FlushJournal is like Flush, but waits for no promise. So the keeper of a promise may call it.
+func (v *DB) FlushJournal(ctx context.Context) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.journal.flush(ctx)
+}
+
+// HasPendingChanges reports whether an operation has returned whose change is not durable.
+func (v *DB) HasPendingChanges() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	isCollecting := v.journal.next != nil && !v.journal.next.isEmpty()
+	return isCollecting || v.journal.hasBatchInFlight() || len(v.promises.list) > 0
+}
+
 // Return gives back recalled leases; dirs is r.Read or r.Write. Return calls done with the leases
 // and with the open inodes that they cover. It skips a lease that no longer belongs to r, because
 // that lease may have been granted and recalled again.

@@ -312,7 +312,7 @@ func (o *openFiles) mayCommitLater(ino lcfs.Ino) bool {
 // FsyncFile makes a file's content, attributes and names durable, or reports their loss.
 func (o *openFiles) FsyncFile(ctx context.Context, f File) error {
 	o.settleCompression(ctx, f.Ino)
-	if err := o.data.Fsync(ctx, f.Ino); err != nil {
+	if err := o.logOrCommit(ctx, f); err != nil {
 		return err
 	}
 	if err := o.FsyncDir(ctx, f); err != nil {
@@ -322,6 +322,25 @@ func (o *openFiles) FsyncFile(ctx context.Context, f File) error {
 		return err
 	}
 	return f.Heard.Fsync() // checkExists may have waited for masters that have gone back
+}
+
+// logOrCommit makes a file's bytes durable, in the sync log if it can. Pending changes go first, so
+// that a replay finds the file as the writes did. They need a commit, so a file that is not logged
+// yet gains nothing from the log then; it is usually new, and about to be renamed.
+func (o *openFiles) logOrCommit(ctx context.Context, f File) error {
+	mayLog := o.data.MayLog() && o.mayCommitLater(f.Ino)
+	if mayLog && o.db.HasPendingChanges() {
+		if !o.data.IsLogged(f.Ino) {
+			return o.data.Fsync(ctx, f.Ino)
+		}
+		if err := o.FsyncDir(ctx, f); err != nil {
+			return err
+		}
+	}
+	if mayLog && o.data.LogWrites(ctx, f.Ino) {
+		return nil
+	}
+	return o.data.Fsync(ctx, f.Ino)
 }
 
 // LoseOpenChanges records a loss of each open file that programs have changed, after the masters

@@ -35,10 +35,11 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 		if !v.db.Owns(ino) { // the masters may refuse the cut, so it must find no dirty bytes to drop
 			first = lcfs.MaxFileSize
 		}
-		if err := v.data.PrepareTruncate(ctx, ino, first); err != nil && !waitsForRoom(err) {
+		err := v.data.PrepareTruncate(ctx, ino, first)
+		if err != nil && !v.mayChangeDespite(ino, err) {
 			return err
 		}
-		err := v.db.Change(ctx, func(tx *metadata.Tx) error {
+		err = v.db.Change(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(ino)
 			if err != nil {
 				return err

@@ -76,6 +76,12 @@ func (v *Volume) StatFSOf(ctx context.Context, ino lcfs.Ino) (*wire.StatFSReply,
 // bytes are lost then, and programs learn of the lack of room from fsync and close.
 func waitsForRoom(flushed error) bool { return lcfs.KindOf(flushed) == lcfs.NoSpace }
 
+// mayChangeDespite reports whether a file may get a new size or time after its flush has failed. A
+// replay of the sync log would undo that change.
+func (v *Volume) mayChangeDespite(ino lcfs.Ino, flushed error) bool {
+	return waitsForRoom(flushed) && !v.data.IsLogged(ino)
+}
+
 // HasUnreportedLoss reports whether an inode has lost a change that no call has reported yet.
 func HasUnreportedLoss(v *Volume, ino lcfs.Ino) bool { return v.losses.UnreportedLoss(ino) != nil }
 

@@ -38,10 +38,8 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 			return a, err
 		}
 	}
-	if c.Mtime != nil && (!v.db.Owns(ino) || v.hasOnlyOverwrites(ctx, ino)) {
-		// commit first: otherwise other mounts, or snapshots, would see these times both without
-		// and with the new bytes
-		if err := v.data.WriteOut(ctx, ino); err != nil && !waitsForRoom(err) {
+	if c.Mtime != nil && v.mustCommitBeforeMtime(ctx, ino) {
+		if err := v.data.WriteOut(ctx, ino); err != nil && !v.mayChangeDespite(ino, err) {
 			return a, err
 		}
 	}
@@ -102,6 +100,13 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 func (c Change) needsOnlyCut(mode uint32) bool {
 	return c.Mode == nil && c.UID == nil && c.GID == nil && c.Atime == nil && (c.Mtime == nil || *c.Mtime == Now) &&
 		(!c.DropPrivileges || withoutSetID(mode) == mode)
+}
+
+// mustCommitBeforeMtime reports whether a file's bytes need their commit before the file gets a
+// new mtime. Otherwise other mounts, or snapshots, would see that time both without and with the
+// new bytes, or a replay of the sync log would replace it.
+func (v *Volume) mustCommitBeforeMtime(ctx context.Context, ino lcfs.Ino) bool {
+	return !v.db.Owns(ino) || v.data.IsLogged(ino) || v.hasOnlyOverwrites(ctx, ino)
 }
 
 // hasOnlyOverwrites reports whether a file has uncommitted bytes that will not change its size.

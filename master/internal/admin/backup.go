@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"time"
 
@@ -50,7 +51,7 @@ func WriteBackup(self *local.Master, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	snapshot, err := self.State.Snapshot()
+	snapshot, err := self.CaptureState(context.Background())
 	if err != nil {
 		return err
 	}

@@ -208,7 +208,7 @@ func (s *Service) scanState(ctx context.Context, run uint64, send func(*wire.Sta
 	if err := s.awaitApplied(applying, index); err != nil {
 		return err
 	}
-	snapshot, err := s.Self.State.Snapshot()
+	snapshot, err := s.Self.CaptureState(ctx)
 	if err != nil {
 		return err
 	}

@@ -37,6 +37,8 @@ const (
 	forgetFile   = "forget"
 	dirVersion   = "lcfs master 1"
 	maxSmallFile = 64 << 10
+	// Releases without a sync log refuse this version, and print it.
+	syncLogVersion = "lcfs master 2, with synced writes in sync-log: mount once with lcfs 0.6 or later, and unmount"
 )
 
 // Dir is an open data directory, locked by this process.
@@ -46,7 +48,9 @@ type Dir struct {
 	Key      secrets.Key
 	Masters  []string // addresses of the other masters when this one joined; none for the first
 	Undo     func()   // after Create: removes the directories that Create made, if they are still empty
-	lock     *os.File
+	// HadSyncLog says that the directory had the mark of MarkSyncLog at Open.
+	HadSyncLog bool
+	lock       *os.File
 }
 
 // Exists reports whether dir holds a master's data. It is false until Finish has succeeded.
@@ -145,7 +149,9 @@ func (d *Dir) load(id lcfs.ServerID) error {
 	if err != nil {
 		return err
 	}
-	if got := strings.TrimSpace(string(version)); got != dirVersion {
+	got := strings.TrimSpace(string(version))
+	d.HadSyncLog = got == syncLogVersion
+	if got != dirVersion && !d.HadSyncLog {
 		return lcfs.Errorf("read version", lcfs.VersionMismatch, "%s has the format %q, this lcfs knows %q", d.Path,
 			got, dirVersion)
 	}
@@ -232,6 +238,14 @@ func (d *Dir) Remove(name string) error {
 		return err
 	}
 	return disk.SyncDir(d.Path)
+}
+
+// MarkSyncLog records whether the directory's sync log may have records; see package synclog.
+func (d *Dir) MarkSyncLog(isInUse bool) error {
+	if isInUse {
+		return d.Write(versionFile, []byte(syncLogVersion+"\n"))
+	}
+	return d.Write(versionFile, []byte(dirVersion+"\n"))
 }
 
 // MarkForForgetting has the next call of Forget remove the state and the log.

@@ -1,6 +1,6 @@
 // Package datadir creates, opens and locks the data directory of a master. The directory holds:
 //
-//	VERSION          "lcfs master 1"
+//	VERSION          "lcfs master 1", or 2 while sync-log counts
 //	id               lcfs://CLUSTER/master/ID; a directory without this file counts as empty
 //	identity.pem     the master's certificate and key (package pki)
 //	masters.key      32 bytes, mode 0600: seals the CA, ticket and gossip keys in the state
@@ -8,6 +8,7 @@
 //	masters          the addresses of the other masters when this one joined
 //	log/             package consensus
 //	state.db         package state
+//	sync-log         package synclog; only in a local volume
 //	backups/         package backups
 //	parted-….backup  changes that this master had and the others lacked (master/diverged.go)
 //	forget           marks the log and the state for removal, as the others have another state

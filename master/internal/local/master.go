@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lcfs/internal/status"
+	"lcfs/internal/synclog"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/state"
@@ -30,6 +32,7 @@ type Master struct {
 	Network client.Network
 	Log     *slog.Logger
 	Private bool                 // the cluster belongs to one mount, on one machine
+	SyncLog *synclog.Log         // nil unless Private
 	Parted  func() status.Parted // describes this master's changes that the others lack
 
 	Copied   atomic.Uint64 // bytes of replicas that were copied and verified since the start
@@ -43,6 +46,20 @@ type Master struct {
 
 // CID returns the cluster's id.
 func (m *Master) CID() lcfs.ClusterID { return m.Dir.Identity.CID }
+
+// FreeBytes returns the free space of the master's disk, or 0 if that is unknown.
+func (m *Master) FreeBytes() int64 { return disk.SpaceOf(m.room.Of(m.Dir.Path)).Free }
+
+// CaptureState returns the state for a backup or an offsite copy, with all confirmed writes of a
+// local volume. The caller releases it.
+func (m *Master) CaptureState(ctx context.Context) (consensus.Snapshot, error) {
+	release, err := m.SyncLog.Hold(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	return m.State.Snapshot()
+}
 
 // Servers returns the rows of all servers. The caller must not change them.
 func (m *Master) Servers() (rows []state.Server) {

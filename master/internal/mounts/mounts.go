@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/internal/synclog"
 	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/sessions"
@@ -37,6 +38,7 @@ type Config struct {
 	// Fenced, the mount must begin a new session; Unavailable, the masters may yet turn out to have
 	// the entries. The position is nil if the mount has seen nothing or is of an older release.
 	CheckMemory func(context.Context, *wire.LogPosition) error
+	SyncLog     *synclog.Log // nil unless the volume is local
 	Fault       *fault.Set
 }
 

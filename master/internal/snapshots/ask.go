@@ -162,6 +162,11 @@ func (m *Manager) widenScope(scope state.Scope) state.Scope {
 // that is in use.
 func (m *Manager) takeNamed(wanted string, mayNumber bool, scope state.Scope,
 	makeCommand func(name string) state.Command) (s state.Snapshot, err error) {
+	release, err := m.SyncLog.Hold(m.Term.Context())
+	if err != nil {
+		return s, err
+	}
+	defer release()
 	name := wanted
 	_, err = m.Term.Propose(makeCommand(name))
 	for n := 2; mayNumber && lcfs.KindOf(err) == lcfs.Exist; n++ {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/synclog"
 	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -28,6 +29,8 @@ type Config struct {
 	IsMasterCrowded func() bool
 	// IsMasterShort reports whether a volume may soon be refused for those disks.
 	IsMasterShort func() bool
+	// SyncLog is empty at each snapshot; nil unless the volume is local.
+	SyncLog *synclog.Log
 	// Minute is the time between two recent snapshots; 0 = a minute.
 	Minute time.Duration
 }

@@ -419,6 +419,7 @@ func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membershi
 		Explain:   func(ctx context.Context, f daemon.Failure) error { return w.explainFailure(ctx, m, f) }}
 	if cluster != nil {
 		c.Volume.Masters, c.Volume.Network = []string{cluster.Addr()}, cluster.Network()
+		c.Volume.SyncLog = cluster.SyncLog()
 	} else if len(w.Masters) == 0 {
 		c.Volume.Masters = m.Masters
 	}

@@ -87,6 +87,10 @@ func (p *machinePlan) checkOwnVolume(ctx context.Context) error {
 				"give it the option _netdev and no data-dir, then run this again")
 		}
 	}
+	// Busy: the service of an earlier try runs, so it has made this check.
+	if err := master.CheckSyncLog(p.master.Dir); err != nil && lcfs.KindOf(err) != lcfs.Busy {
+		return err
+	}
 	_, err := host.CheckDisk(p.master.Dir)
 	return err
 }
