@@ -224,13 +224,8 @@ func (m *Master) checkPrivate() error {
 	if !m.cfg.Private {
 		return nil
 	}
-	count := map[lcfs.Role]int{}
-	for _, s := range m.self.Servers() {
-		if s.State == state.ServerAlive || s.State == state.ServerDead {
-			count[s.Role]++
-		}
-	}
-	if count[lcfs.RoleMaster] > 1 || count[lcfs.RoleChunkserver] > 1 {
+	count, hasGrown := m.countServers()
+	if hasGrown {
 		return lcfs.Errorf("start master", lcfs.NotPermitted,
 			"the cluster has grown: it has %d masters and %d chunkservers",
 			count[lcfs.RoleMaster], count[lcfs.RoleChunkserver])
@@ -239,6 +234,17 @@ func (m *Master) checkPrivate() error {
 		return lcfs.Errorf("start master", lcfs.NotPermitted, "its chunkserver has its data elsewhere")
 	}
 	return nil
+}
+
+// countServers counts the servers by role, and reports whether a role has several.
+func (m *Master) countServers() (count map[lcfs.Role]int, hasGrown bool) {
+	count = map[lcfs.Role]int{}
+	for _, s := range m.self.Servers() {
+		if s.State == state.ServerAlive || s.State == state.ServerDead {
+			count[s.Role]++
+		}
+	}
+	return count, count[lcfs.RoleMaster] > 1 || count[lcfs.RoleChunkserver] > 1
 }
 
 // followLeadership begins a term whenever raft elects this master, and ends the term when the

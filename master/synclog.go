@@ -41,10 +41,11 @@ func CheckSyncLog(path string) error {
 // for later commits.
 func (m *Master) allowsSyncLog() bool {
 	l := m.leading.Load()
-	if l == nil || l.capacity.IsScarce(lcfs.FirstVolume) || m.checkPrivate() != nil {
+	if l == nil || l.capacity.IsAnyScarce() {
 		return false
 	}
-	return m.self.FreeBytes() >= syncLogRoom
+	_, hasGrown := m.countServers()
+	return !hasGrown && m.self.FreeBytes() >= syncLogRoom
 }
 
 // SyncLog returns the sync log of a private master, for a mount in this process; otherwise nil.

@@ -36,7 +36,7 @@
 //	a sector is damaged             the mount refuses, until a person accepts the loss
 //	the marked file is missing      likewise
 //	a write fails                   the fsync makes a commit
-//	the disk is nearly full         each fsync makes a commit (the guard)
+//	the disk is nearly full         a checkpoint, and then each fsync makes a commit (the guard)
 //	a checkpoint fails              the records still count, and each Hold fails
 //	the owner's process dies        its successor has the bytes in memory, and replays nothing
 //	no mount replays the log        each Hold fails with the remedy

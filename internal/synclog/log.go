@@ -41,6 +41,7 @@ type Log struct {
 	next    uint64 // the record that collects entries
 	// The records from floor on lie between tail and head. These count bytes, and never wrap.
 	tail, head int64
+	since      time.Time // of the oldest record that counts, at the earliest
 
 	entries, spare  []byte // of the record next, and of the one before
 	sealed, sectors []byte // of the last record
@@ -93,10 +94,13 @@ func (l *Log) Add(entry []byte) (number uint64) {
 	if l.holds > 0 {
 		return 0
 	}
-	if l.file == nil || l.isCheckpointDue() {
-		l.isWanted = l.file == nil
+	if !l.hasRecords() || l.isFilling() {
 		wait.Wake(l.wake)
 	}
+	if !l.hasRecords() {
+		l.since = time.Now()
+	}
+	l.isWanted = l.file == nil
 	hasRoom := l.head-l.tail < ringSize-spareBytes && len(l.entries)+len(entry) <= maxEntries
 	if l.file == nil || !hasRoom {
 		return 0
@@ -122,6 +126,7 @@ func (l *Log) Sync(number uint64) error {
 type Position struct {
 	number uint64
 	offset int64
+	time   time.Time
 }
 
 // Follows reports whether p lies behind a record.
@@ -135,7 +140,7 @@ func (l *Log) Cut() (p Position, hasRecords bool) {
 	if len(l.entries) > 0 {
 		_ = l.writeRecord(l.floor) // Sync reports a failure, and Trim then removes the file
 	}
-	return Position{l.next, l.head}, l.hasRecords()
+	return Position{l.next, l.head, time.Now()}, l.hasRecords()
 }
 
 // Trim makes it durable that no record before p counts. The caller has committed their entries.
@@ -150,6 +155,8 @@ func (l *Log) Trim(p Position) (err error) {
 	case endsAll:
 		if err = l.writeRecord(p.number + 1); err == nil { // the empty record does not count either
 			l.floor, l.tail = l.next, l.head
+		} else if l.next == p.number+1 { // no entry has arrived meanwhile
+			err = l.removeFile()
 		}
 	default:
 		if err = l.writeRecord(p.number); err == nil {
@@ -159,6 +166,7 @@ func (l *Log) Trim(p Position) (err error) {
 	if err != nil {
 		return lcfs.E("empty the sync log", lcfs.KindOf(err), err)
 	}
+	l.since = p.time
 	return nil
 }
 

@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	checkpointEvery = 5 * time.Second
+	checkpointAfter = 5 * time.Second
 	checkpointBytes = ringSize / 4
-	restAfter       = time.Second // Run rests so long after a failure
+	watchEvery      = 100 * time.Millisecond // Run asks the guard so often while records count
+	restAfter       = time.Second            // Run rests so long after a failure
 )
 
 // Claim makes the caller the owner, unless the log has one. The owner calls NoteSession before each
@@ -56,10 +57,7 @@ func (l *Log) NoteSession(sid lcfs.SessionID) {
 // ReadRecords returns the records that an earlier owner has left, oldest first. They count until
 // the first checkpoint. isDamaged says that some may be missing; see CheckDamage.
 func (l *Log) ReadRecords() (records []Record, isDamaged bool, err error) {
-	l.mu.Lock()
-	hasRecords := l.hasRecords()
-	l.mu.Unlock()
-	if !hasRecords {
+	if !l.HasRecords() {
 		return nil, false, nil
 	}
 	content, err := l.cfg.readRing()
@@ -71,10 +69,15 @@ func (l *Log) ReadRecords() (records []Record, isDamaged bool, err error) {
 	return records, content.isDamaged, err
 }
 
-// isCheckpointDue reports whether the ring fills up, or takes no entries until a checkpoint. The
-// caller holds mu.
-func (l *Log) isCheckpointDue() bool {
-	return l.hasRecords() && (l.file == nil || l.head-l.tail > checkpointBytes)
+// isFilling reports whether the ring fills up, or takes no entries until a checkpoint. The caller
+// holds mu.
+func (l *Log) isFilling() bool { return l.file == nil || l.head-l.tail > checkpointBytes }
+
+// HasRecords reports whether records may count.
+func (l *Log) HasRecords() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.hasRecords()
 }
 
 // Run lets the log take entries, and calls checkpoint as needed, until ctx ends. checkpoint calls
@@ -83,21 +86,20 @@ func (l *Log) Run(ctx context.Context, seal Sealer, checkpoint func(context.Cont
 	l.mu.Lock()
 	l.seal = seal
 	l.mu.Unlock()
-	tick := wait.NewTicker(checkpointEvery)
-	defer tick.Stop()
-	wait.Wake(l.wake)
+	watch := time.NewTimer(0)
+	defer watch.Stop()
 	for hasFailed := false; ; {
-		var err error
 		select {
 		case <-ctx.Done():
 			return
 		case reply := <-l.requests:
 			reply <- checkpoint(ctx)
-			continue
-		case <-tick.C:
-			err = checkpoint(ctx)
+		case <-watch.C:
 		case <-l.wake:
-			err = l.checkpointOrCreate(ctx, checkpoint)
+		}
+		err := l.checkpointOrCreate(ctx, checkpoint)
+		if l.HasRecords() {
+			watch.Reset(watchEvery)
 		}
 		if err != nil && ctx.Err() == nil {
 			if !hasFailed {
@@ -109,12 +111,16 @@ func (l *Log) Run(ctx context.Context, seal Sealer, checkpoint func(context.Cont
 	}
 }
 
+// checkpointOrCreate does the work that is due. Once the guard allows no more entries, the disk may
+// be filling up, so the records need their commit soon.
 func (l *Log) checkpointOrCreate(ctx context.Context, checkpoint func(context.Context) error) error {
 	l.mu.Lock()
-	isDue := l.isCheckpointDue()
+	hasRecords, isDue := l.hasRecords(), l.isFilling() || time.Since(l.since) >= checkpointAfter
 	l.mu.Unlock()
-	if isDue {
-		return checkpoint(ctx)
+	if hasRecords && (isDue || !l.IsAllowed()) {
+		if err := checkpoint(ctx); err != nil {
+			return err
+		}
 	}
 	return l.createFileIfWanted()
 }

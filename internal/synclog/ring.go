@@ -15,8 +15,10 @@ const (
 
 	trailerSize    = 8 + 8 + 2 + 2 + 4 // floor, number, index, count, checksum
 	payloadSize    = disk.SectorSize - trailerSize
+	summedSize     = disk.SectorSize - 4
 	sectorsPerPage = pageSize / disk.SectorSize
 	pageSize       = 4096 // a record fills whole pages, so that a write of it touches no other record
+	leastPages     = 2    // of a record, so that the loss of one page does not lower the floor
 )
 
 var (
@@ -41,7 +43,7 @@ func appendSectors(dst []byte, floor uint64, r Record) []byte {
 	var length [4]byte
 	order.PutUint32(length[:], uint32(len(r.Sealed)))
 	count := (len(length) + len(r.Sealed) + payloadSize - 1) / payloadSize
-	count = (count + sectorsPerPage - 1) / sectorsPerPage * sectorsPerPage
+	count = max((count+sectorsPerPage-1)/sectorsPerPage, leastPages) * sectorsPerPage
 	head, rest := length[:], r.Sealed
 	for index := range count {
 		start := len(dst)
@@ -50,19 +52,20 @@ func appendSectors(dst []byte, floor uint64, r Record) []byte {
 		dst = append(dst, make([]byte, start+payloadSize-len(dst))...)
 		dst = order.AppendUint64(order.AppendUint64(dst, floor), r.Number)
 		dst = order.AppendUint16(order.AppendUint16(dst, uint16(index)), uint16(count))
-		dst = order.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
+		dst = order.AppendUint32(dst, checksum(dst[start:]))
 		head, rest = nil, rest[n:]
 	}
 	return dst
 }
 
+func checksum(sector []byte) uint32 { return crc32.Checksum(sector[:summedSize], castagnoli) }
+
 // parseTrailer returns the trailer of a sector, and whether the sector is intact.
 func parseTrailer(sector []byte) (t trailer, isIntact bool) {
-	const summed = disk.SectorSize - 4
 	b := sector[payloadSize:]
 	t = trailer{floor: order.Uint64(b), number: order.Uint64(b[8:]),
 		index: int(order.Uint16(b[16:])), count: int(order.Uint16(b[18:]))}
-	hasChecksum := order.Uint32(sector[summed:]) == crc32.Checksum(sector[:summed], castagnoli)
+	hasChecksum := order.Uint32(sector[summedSize:]) == checksum(sector)
 	return t, hasChecksum && t.index < t.count && t.number < 1<<62
 }
 

@@ -35,9 +35,9 @@
 //     all begin with such a flush. So a replay undoes none of them.
 //   - A background flush ends no record. A replay may thus replace bytes that no fsync has
 //     confirmed, with the confirmed ones.
-//   - The bytes of a logged file are never given up. After any failure of a job they are dirty
-//     again, and they outlive the session. A file has few of them: a write that would not fit into
-//     the next entry ends the records first.
+//   - The bytes of a logged file wait for room, and outlive the session. They are lost writes only
+//     if no commit can ever take them, as in a file with damaged extents. A file has few of them: a
+//     write that would not fit into the next entry ends the records first.
 //
 // # Reading
 //
@@ -56,10 +56,12 @@
 //
 // # Prefetch
 //
-// Sequential, strided and dense reads prefetch in their file (read_ahead.go). Package metadata
-// chooses the small files to prefetch. Their segments wait in a queue (read_queue.go), as do all
-// prefetched segments of a far mount. Rate and round trip decide how many are in flight (line.go).
-// The line carries stored bytes, so a far reader of compressed files looks further ahead.
+// Sequential, strided and dense reads prefetch in their file (read_ahead.go). A sequential prefetch
+// grows with the bytes that the program has read, because many programs want only a file's start.
+// Package metadata chooses the small files to prefetch. Their segments wait in a queue
+// (read_queue.go), as do all prefetched segments of a far mount. Rate and round trip decide how
+// many are in flight (line.go). The line carries stored bytes, so a far reader of compressed files
+// looks further ahead.
 //
 //   - A queued segment is part of the cache. So it counts against the limit, may be evicted, and is
 //     not fetched twice.

@@ -14,6 +14,10 @@ const (
 	gap      = 128 << 10 // fetching this many unwanted bytes is faster than one more request
 	page     = 4096      // programs read from any offset, but the kernel reads whole pages
 
+	// A sequential prefetch ends within growth times the bytes of the earlier reads, or within gap.
+	// The latest read does not count, as it is the kernel's own read-ahead.
+	growth = 4
+
 	lookWindows     = 16   // a far reader queues this many windows of the line
 	maxLookSegments = 1024 // that one read prefetches
 )
@@ -33,6 +37,7 @@ type reader struct {
 	ino   lcfs.Ino
 	last  lcfs.Range // the last read; the next may begin at its end, or one step further
 	first int64      // offset of the first read of the stride
+	start int64      // offset of the first sequential read
 	steps int64      // steps from first to last; 0: the reader is sequential
 	look  int64      // how far ahead to fetch; 0: no second read has confirmed the pattern
 	asked int64      // how far beyond last the prefetch has been started
@@ -142,7 +147,7 @@ func (a *readAhead) findOrAddReader(ino lcfs.Ino, r lcfs.Range) (s *reader, know
 		}
 	}
 	first := before.last.Off
-	*oldest = reader{ino: ino, last: r, first: first}
+	*oldest = reader{ino: ino, last: r, first: first, start: r.Off}
 	if r.Off > 0 && r.Off != first {
 		oldest.steps = 1
 	}
@@ -171,19 +176,27 @@ func (s *reader) offsetAfter(steps int64) int64 {
 // noteSequentialRead records the sequential read r and returns the range to prefetch.
 func (s *reader) noteSequentialRead(r lcfs.Range, size, limit int64) []lcfs.Range {
 	if s.steps > 0 {
-		s.steps, s.look, s.asked = 0, 0, 0
+		s.steps, s.look, s.asked, s.start = 0, 0, 0, s.last.Off
 	}
 	if further := r.End() - s.last.End(); further > 0 {
 		s.last, s.asked = r, max(s.asked-further, 0)
 	}
 	end := s.last.End()
 	from := end + s.asked
-	if s.asked > s.look/2 || from >= size {
+	earned := s.start + max(growth*(s.last.Off-s.start), gap)
+	if s.asked > max(min(s.look, earned-end)/2, 0) || from >= size {
 		return nil
 	}
 	s.look = min(max(2*s.look, unit/2), limit)
-	s.asked = min((end+s.look)/unit*unit+unit, size) - end
-	return []lcfs.Range{{Off: from, Len: end + s.asked - from}}
+	if earned > end+unit {
+		earned = earned / unit * unit
+	}
+	to := min((end+s.look)/unit*unit+unit, earned, size)
+	if to <= from {
+		return nil
+	}
+	s.asked = to - end
+	return []lcfs.Range{{Off: from, Len: to - from}}
 }
 
 // noteStridedRead records the strided read r and returns the ranges to prefetch.

@@ -120,3 +120,31 @@ func TestHeaderStartsNoPrefetch(t *testing.T) {
 		t.Error("the second read prefetches nothing")
 	}
 }
+
+// TestPrefetchGrowsWithReads has the kernel's requests for programs that read only a file's start.
+func TestPrefetchGrowsWithReads(t *testing.T) {
+	const kib = 1 << 10
+	for name, c := range map[string]struct {
+		requests []int64
+		most     int64
+	}{
+		"64 KiB at once":     {[]int64{128 * kib}, 128 * kib},
+		"64 KiB, as a user":  {[]int64{64 * kib, 128 * kib}, 256 * kib},
+		"256 KiB in two":     {[]int64{256 * kib, 512 * kib}, 1024 * kib},
+		"4 KiB, and 4 again": {[]int64{16 * kib, 32 * kib}, 128 * kib},
+	} {
+		for _, size := range []int64{900 * kib, 8 << 20} {
+			var a readAhead
+			var off, fetched int64
+			for _, length := range c.requests {
+				for _, look := range a.noteRead(1, lcfs.Range{Off: off, Len: length}, size, 64<<20, line{}) {
+					fetched = max(fetched, look.End())
+				}
+				off += length
+			}
+			if fetched > c.most {
+				t.Errorf("%s, of %d bytes: the prefetch ends at %d, want at most %d", name, size, fetched, c.most)
+			}
+		}
+	}
+}

@@ -190,7 +190,7 @@ func (f *file) startJobs(r lcfs.Range, proto chunkio.Job) (left bool) {
 		}
 		proto.Runs = j.Runs
 		j.Job = proto
-		if f.waitsSince != 0 {
+		if f.waitsSince != 0 && !f.isLogged() { // no other mount can have changed a logged file
 			f.requireUnchangedSince(j, f.waitsSince)
 		}
 		f.submitJob(j)
@@ -268,7 +268,7 @@ func (f *file) finishJob(j *job, err error) {
 		f.d.cacheCommitted(j)
 	}
 	f.mu.Lock()
-	j.outlives = err != nil && f.mayTryInNextSession(j)
+	j.outlives = err != nil && f.mayTryInNextSession(j, err)
 	j.waits = f.mayWaitForRoom(j, err)
 	if j.waits {
 		j.whyWait = f.explainWait(err)

@@ -77,7 +77,7 @@ func (f *file) guardPendingBytes() {
 
 // mayTryInNextSession reports whether the bytes of a failed job become dirty again, because its
 // session has ended. The caller holds mu.
-func (f *file) mayTryInNextSession(j *job) bool {
+func (f *file) mayTryInNextSession(j *job, failure error) bool {
 	isGuardedStore := f.mapped && j.waitsSince != 0 && j.isPending()
-	return (isGuardedStore || f.mustKeepBytes(j)) && j.session < f.d.firstLiveSession.Load()
+	return (isGuardedStore || f.mustKeepBytes(j, failure)) && j.session < f.d.firstLiveSession.Load()
 }

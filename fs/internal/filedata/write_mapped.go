@@ -45,10 +45,10 @@ func (d *Data) RefuseMapped(ino lcfs.Ino, why error) {
 }
 
 // mayWaitForRoom reports whether the bytes of a failed job may wait. If so, the file's memory
-// counts as waiting. A quarter of the budget never waits, so that other writes find memory. The
-// bytes of a logged file wait after any failure. The caller holds mu.
+// counts as waiting. A quarter of the budget never waits, so that other writes find memory. That
+// does not hold for a logged file. The caller holds mu.
 func (f *file) mayWaitForRoom(j *job, why error) bool {
-	if why != nil && f.mustKeepBytes(j) {
+	if why != nil && f.mustKeepBytes(j, why) {
 		if !j.outlives {
 			f.setWaitingBytes(f.bufferBytes())
 		}

@@ -2,6 +2,7 @@ package filedata
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -51,8 +52,12 @@ func (noValue) Slice(_, _ int64) noValue { return noValue{} }
 func (f *file) isLogged() bool { return f.logged.last != 0 }
 
 // mustKeepBytes reports whether the bytes of a failed job become dirty again, because fsync may
-// have confirmed them. The caller holds mu.
-func (f *file) mustKeepBytes(j *job) bool { return f.isLogged() && j.isPending() }
+// have confirmed them. Bytes that can never be committed go to lost+found instead, or they would
+// block all checkpoints. The caller holds mu.
+func (f *file) mustKeepBytes(j *job, failure error) bool {
+	isFinal := slices.Contains([]lcfs.Kind{lcfs.Corrupt, lcfs.Invalid, lcfs.Limit, lcfs.TooLarge}, lcfs.KindOf(failure))
+	return f.isLogged() && j.isPending() && !isFinal
+}
 
 // setLogState sets file.logged. The caller holds mu.
 func (f *file) setLogState(s logState) {
@@ -80,7 +85,7 @@ func (d *Data) IsLogged(ino lcfs.Ino) (is bool) {
 	return is
 }
 
-// MayLog reports whether LogWrites is worth a try. Logged bytes are never given up, so they must
+// MayLog reports whether LogWrites is worth a try. Logged bytes may wait for long, so they must
 // leave memory for other writes, and stop coming once any bytes have found no room.
 func (d *Data) MayLog() bool {
 	hasMemory := d.waiting.Load() == 0 && d.mem.Used() < d.mem.Limit()/2

@@ -26,6 +26,7 @@ const (
 // serverFiles matches the paths that a server makes in its directory.
 var serverFiles = map[lcfs.Role]*regexp.Regexp{
 	lcfs.RoleMaster: matchPaths(`masters\.key|genesis|forget|page\.pem|control\.sock|` +
+		`sync-log(-accept-loss)?|` +
 		`state\.db(\.new|\.closed|\.damaged)?|parted-[\d-]+\.backup(\.new)?|backups(/\.new|/[\d_.-]+Z\.backup)?|` +
 		`log(/vote(\.new)?|/(log|snapshots|damaged-[\d-]+)(/.+)?)?`),
 	lcfs.RoleChunkserver: matchPaths(`fence|position|mounts|failed|foreign|damage|pulse|` +
