@@ -184,6 +184,12 @@ func (r *rig) end() {
 		r.Fatal(err)
 	}
 	r.checkCompressed()
+	r.verifyAndUnmount(l)
+}
+
+// verifyAndUnmount ends a mount whose cluster finds nothing wrong.
+func (r *rig) verifyAndUnmount(l *lcfs) {
+	r.Helper()
 	for _, args := range [][]string{{"verify", r.mount}, {"status"}} {
 		cluster.Wait(r, strings.Join(args, " "), func() error {
 			out, err := lcfsCommand(r.disk, args...).CombinedOutput()

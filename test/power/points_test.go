@@ -74,6 +74,9 @@ var undoPoints = []string{"undo.drafted", "undo.stepped"}
 // TestUnsentChanges.
 var unsentPoints = []string{"unsent.write", "unsent.saved"}
 
+// syncLogPoints are passed only on a local volume; see TestSyncLogPoints.
+var syncLogPoints = []string{"synclog.written", "synclog.committed"}
+
 // kernelPoints choose the type of a mount; see TestSyncfs in package fs.
 var kernelPoints = []string{"fuse.block"}
 
@@ -110,7 +113,7 @@ func TestAllPoints(t *testing.T) {
 		t.Fatal(err)
 	}
 	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints, convertPoints, csiPoints, undoPoints, unsentPoints,
-		kernelPoints, rulePoints)
+		kernelPoints, rulePoints, syncLogPoints)
 	for _, p := range points {
 		listed = append(listed, p.name)
 	}

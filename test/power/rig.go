@@ -83,7 +83,13 @@ func (r *rig) startPrograms() (ended chan error) {
 // wait for it.
 func (r *rig) runUntilCut(over <-chan struct{}, cut func()) {
 	r.Helper()
-	ended, left := r.startPrograms(), len(r.programs)
+	r.awaitCut(r.startPrograms(), over, cut)
+}
+
+// awaitCut is runUntilCut for programs that run already. ended has one place for each of them.
+func (r *rig) awaitCut(ended chan error, over <-chan struct{}, cut func()) {
+	r.Helper()
+	left := cap(ended)
 	var early error
 	select {
 	case <-over:
