@@ -200,6 +200,16 @@ func TestReplayKeepsLaterChanges(t *testing.T) {
 	}
 }
 
+func TestCheckpointKeepsBytes(t *testing.T) {
+	withLocalVolume(t, func(l *localVolume) {
+		l.logWrite(l.create("a", ""), 0, "bytes")
+		if must(l, l.v.data.Checkpoint(bg)); l.cfg.SyncLog.HasRecords() {
+			l.Error("records count after a checkpoint")
+		}
+		l.wantAfterCrash("a", "bytes")
+	})
+}
+
 func TestReplayKeepsLaterMtime(t *testing.T) {
 	withLocalVolume(t, func(l *localVolume) {
 		f, then := l.create("a", ""), time.Unix(1e9, 0)

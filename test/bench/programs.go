@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 	"sync/atomic"
 )
 
@@ -64,12 +65,12 @@ func measurePrograms(r *run) error {
 			return err
 		}
 	}
+	began := time.Now().Add(-time.Second)
 	for _, step := range []struct {
 		name, dir string
 		command   []string
 	}{
 		{"git clone", r.dir, []string{"git", "clone", "-q", "--no-local", ".", repo}},
-		// reads the files, as they are as old as its index
 		{"git status", repo, []string{"git", "status"}},
 		{"git status, again", repo, []string{"git", "status"}},
 		{"go build, nothing cached", hello, []string{"go", "build", "-o", "hello", "."}},
@@ -79,6 +80,12 @@ func measurePrograms(r *run) error {
 		cmd.Env = append(os.Environ(), "GOCACHE="+filepath.Join(r.dir, "cache"), "GOFLAGS=", "CGO_ENABLED=0")
 		if step.name == "git clone" {
 			cmd.Dir = "" // the source tree
+		}
+		if step.name == "git status" {
+			// git reads the files that are not older than its index. Chance would decide which.
+			if err := os.Chtimes(filepath.Join(repo, ".git", "index"), began, began); err != nil {
+				return err
+			}
 		}
 		if err := r.measureRow(step.name, "a minute", func() (float64, error) {
 			return 60, runWithOutputInError(cmd)
