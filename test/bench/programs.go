@@ -7,8 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"time"
 	"sync/atomic"
+	"time"
 )
 
 // measureEightAtOnce has as many programs work at once, each in a directory of its own.

@@ -64,7 +64,8 @@ func (f *file) setLogState(s logState) {
 	if f.isLogged() {
 		f.d.checkpoints.files.Add(-1)
 	}
-	if f.logged = s; f.isLogged() {
+	f.logged = s
+	if f.isLogged() {
 		f.d.checkpoints.files.Add(1)
 	}
 }
