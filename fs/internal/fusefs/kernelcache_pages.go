@@ -171,7 +171,7 @@ func (h *handles) checkPages(ino lcfs.Ino, now fileVersion) (c *inodeCache, befo
 // noteTruncation records that a program has truncated a file to size. The kernel knows that size
 // already.
 func (h *handles) noteTruncation(r *request, ino lcfs.Ino, size int64) {
-	h.resizes.noteTruncation(r, ino)
+	h.resizes.noteTruncation(r, ino, size)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if c := h.caches[ino]; c != nil {

@@ -35,6 +35,7 @@ type resize struct {
 	fh     uint64 // 0 for a call by path
 	known  int64  // a size that the kernel has adopted
 	cut    uint64 // resizes.cuts, no lower than at the file's last truncation
+	cutTo  int64  // the size after that truncation; 0 if it is unknown
 }
 
 // begin is called before a request changes a file through the handle fh.
@@ -64,9 +65,9 @@ func (s *resizeTracker) release(ino lcfs.Ino, fh uint64) {
 	}
 }
 
-// noteTruncation is called between a truncation and its answer. It keeps an earlier size from
-// reaching the kernel after that answer.
-func (s *resizeTracker) noteTruncation(r *request, ino lcfs.Ino) {
+// noteTruncation is called between a truncation and its answer. It keeps an earlier and
+// greater size from reaching the kernel after that answer.
+func (s *resizeTracker) noteTruncation(r *request, ino lcfs.Ino, size int64) {
 	if !s.raising.TryLock() {
 		r.Done()
 		s.raising.Lock()
@@ -76,7 +77,7 @@ func (s *resizeTracker) noteTruncation(r *request, ino lcfs.Ino) {
 	defer s.mu.Unlock()
 	cuts := s.cuts.Add(1)
 	if e, found := s.last[ino]; found {
-		e.known, e.cut = 0, cuts
+		e.known, e.cut, e.cutTo = 0, cuts, size
 		s.last[ino] = e
 	}
 }
@@ -112,12 +113,27 @@ func (s *resizeTracker) raiseKernelSize(r *request, a *ops.Attr, cuts uint64) {
 	}
 }
 
+// mayHaveCutOff reports whether the size in a may be from before a truncation to a smaller size.
+func (e resize) mayHaveCutOff(a *ops.Attr, cuts uint64) bool { return e.cut > cuts && a.Size > e.cutTo }
+
+// isInDoubt reports whether the size in a may be cut off, or else be newer than the truncation. The
+// kernel needs it only in the second case, so the caller must get the attributes again.
+func (s *resizeTracker) isInDoubt(a *ops.Attr, cuts uint64) bool {
+	if s.cuts.Load() == cuts {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last[a.Ino].mayHaveCutOff(a, cuts)
+}
+
 // kernelMayLag reports whether the kernel may have a smaller size than a.
 func (s *resizeTracker) kernelMayLag(r *request, a *ops.Attr, cuts uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e, found := s.last[a.Ino]
-	if !found || e.cut > cuts || a.Size == 0 || a.Size == e.known {
+	isKnown := a.Size == 0 || a.Size == e.known
+	if !found || isKnown || e.mayHaveCutOff(a, cuts) {
 		return false
 	}
 	if r.thread == 0 || r.thread != e.thread { // 0 stands for all threads outside this pid namespace

@@ -35,20 +35,28 @@ func (fs *filesystem) getattr(r *request) error {
 // stat returns the attributes for an answer, and adapts the kernel's cache to them. shown says
 // whether a program sees them, and not only the kernel.
 func (fs *filesystem) stat(r *request, shown bool) (ops.Attr, error) {
-	resizes := &fs.files.handles.resizes
-	cuts := resizes.cuts.Load()
-	a, err := fs.cutOff.stat(r, fs.treeOf(r.ino()))
-	if err == nil {
-		if shown && fs.files.handles.takeModeTurn(&a) {
+	const mostTries = 8 // a program that truncates all the time must not make stat hang
+	resizes, hasTurn := &fs.files.handles.resizes, false
+	for try := 1; ; try++ {
+		cuts := resizes.cuts.Load()
+		a, err := fs.cutOff.stat(r, fs.treeOf(r.ino()))
+		if err != nil {
+			return a, err
+		}
+		hasTurn = hasTurn || (shown && fs.files.handles.takeModeTurn(&a))
+		if hasTurn {
 			a.Trust = 0 // the next read asks again, and drops the pages
 		} else {
 			fs.dropStaleCache(r, &a)
 		}
-		if shown {
-			resizes.raiseKernelSize(r, &a, cuts)
+		if !shown {
+			return a, nil
+		}
+		resizes.raiseKernelSize(r, &a, cuts)
+		if !resizes.isInDoubt(&a, cuts) || try == mostTries {
+			return a, nil
 		}
 	}
-	return a, err
 }
 
 func (r *request) answerAttr(a *ops.Attr) {
