@@ -22,6 +22,9 @@ func TestZoneEvents(t *testing.T) { runCase(t, "aaabb", newZoneTest("aaabb", 2, 
 
 // TestHundredZoneEvents is the long form of TestZoneEvents.
 func TestHundredZoneEvents(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for zones, replicas := range map[string]int{"aaabb": 2, "aaab": 3} {
 		runCase(t, zones, newZoneTest(zones, replicas, 100))
 	}
