@@ -6,6 +6,7 @@ import (
 
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/logrecord"
+	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 )
 
@@ -30,8 +31,10 @@ func (v *Volume) describeSyncLog() *filedata.SyncLog {
 		return nil
 	}
 	c := v.chunks
-	return &filedata.SyncLog{Log: v.syncLog, FlushNames: v.db.FlushJournal, Keys: logrecord.Keys{
-		VID: [16]byte(c.vid[:16]), Suite: c.suite, Epoch: func() uint32 { return c.ring.Write(0) }, Find: c.ring.Keys}}
+	return &filedata.SyncLog{Log: v.syncLog, FlushNames: v.db.FlushJournal,
+		IsGone: func(ctx context.Context, ino lcfs.Ino) bool { return ops.IsGone(ctx, v.db, ino) },
+		Keys: logrecord.Keys{VID: [16]byte(c.vid[:16]), Suite: c.suite, Find: c.ring.Keys,
+			Epoch: func() uint32 { return c.ring.Write(0) }}}
 }
 
 // replayAndStart is start, with the synced writes that a crash has left in the sync log. On a full
@@ -71,7 +74,7 @@ func replayForReader(ctx context.Context, cfg Config) error {
 		return err
 	}
 	if err := v.data.Checkpoint(ctx); err != nil {
-		return errors.Join(lcfs.Errorf("replay the sync log", lcfs.KindOf(err), "%v", err).
+		return errors.Join(lcfs.Errorf("replay the sync log", lcfs.KindOf(err), "the last mount has crashed: %v", err).
 			WithRemedy("mount the volume for writing, and make room"), v.shutDown(ctx))
 	}
 	return v.Close(ctx)

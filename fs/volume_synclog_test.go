@@ -15,6 +15,7 @@ import (
 
 	"lcfs/embedded"
 	"lcfs/fs/internal/ops"
+	"lcfs/internal/disktest"
 	"lcfs/internal/synclog"
 	"lcfs/master"
 	"lcfs/pkg/fault"
@@ -352,8 +353,8 @@ func TestDamagedSyncLog(t *testing.T) {
 		l.crash()
 		ring, err := os.ReadFile(l.logPath())
 		must(l, err)
-		last := len(bytes.TrimRight(ring, "\x00")) - 1
-		ring[last-2*8192+200] ^= 1 // in the second record
+		end := bytes.Index(ring, ring[len(ring)-512:]) // the first blank sector
+		ring[end-2*8192+200] ^= 1                      // in the second record
 		must(l, os.WriteFile(l.logPath(), ring, 0o600))
 		l.crash()
 		if _, err := Open(bg, l.cfg); lcfs.KindOf(err) != lcfs.Corrupt {
@@ -382,6 +383,37 @@ func TestLoggedBytesOutliveSession(t *testing.T) {
 		time.Sleep(time.Minute)
 		l.wantAfterCrash("a", "kept")
 		l.wantContent(l.root, "b", "back")
+	})
+}
+
+// TestLoggedBytesWaitForRoom replays the log on a full disk, where only a removal ends the wait.
+func TestLoggedBytesWaitForRoom(t *testing.T) {
+	small := disktest.Image(t, "ext4", 400<<20)
+	withLocalVolume(t, func(l *localVolume) {
+		l.cfg.UnsentDir = filepath.Join(l.TempDir(), "unsent")
+		l.logWrite(l.create("a", ""), 0, "synced")
+		l.crash()
+		must(l, l.cluster.Stop())
+		disktest.Run(l.T, "cp", "-a", l.dir+"/.", small+"/data")
+		must(l, os.WriteFile(small+"/for the master", make([]byte, lcfs.DiskSpare/2), 0o600))
+		disktest.Fill(l.T, small)
+		must(l, os.Remove(small+"/for the master"))
+		l.dir = small + "/data"
+		for range 2 {
+			l.crash()
+			l.v = openVolume(l, l.cfg)
+			l.wantContent(l.v.Root(bg), "a", "synced")
+		}
+		if waiting := l.v.FlushUnlessFull(bg); len(waiting) > 0 || !l.cfg.SyncLog.HasRecords() {
+			l.Errorf("%q count as unsent, or the commit has found room", waiting)
+		}
+		if _, err := l.v.TakeTemporarySnapshot(bg, "test"); err == nil {
+			l.Error("a snapshot lacks synced bytes")
+		}
+		must(l, l.v.Root(bg).Remove("a"))
+		if time.Sleep(time.Minute); l.cfg.SyncLog.HasRecords() {
+			l.Error("the records of a removed file still count")
+		}
 	})
 }
 

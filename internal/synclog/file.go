@@ -1,6 +1,7 @@
 package synclog
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"io"
@@ -47,33 +48,30 @@ func (c *Config) readRing() (ringContent, error) {
 		return ringContent{}, lcfs.E("read the sync log", lcfs.KindOf(err), err)
 	}
 	ring := make([]byte, ringSize)
-	isWhole := readPages(f, ring)
-	content := parseRing(ring)
-	content.isDamaged = content.isDamaged || !isWhole
-	return content, nil
+	readPages(f, ring)
+	return parseRing(ring), nil
 }
 
-// readPages fills ring with all pages that can be read, and reports whether these are all.
-func readPages(f io.ReaderAt, ring []byte) bool {
+// readPages fills ring with all pages that can be read.
+func readPages(f io.ReaderAt, ring []byte) {
 	if n, _ := f.ReadAt(ring, 0); n == len(ring) {
-		return true
+		return
 	}
 	for at := 0; at < len(ring); at += pageSize {
-		_, _ = f.ReadAt(ring[at:at+pageSize], int64(at)) // a page that fails stays empty
+		_, _ = f.ReadAt(ring[at:at+pageSize], int64(at)) // zeros count as damage
 	}
-	return false
 }
 
-// createFile returns a durable file of zeros. With all its blocks written, a record changes no
+// createFile returns a durable, blank ring. With all its blocks written, a record changes no
 // metadata of the disk's filesystem.
 func (c *Config) createFile() (disk.File, error) {
 	f, err := c.Disk.OpenFile(c.path(File), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	zeros := make([]byte, 1<<20)
-	for at := 0; err == nil && at < ringSize; at += len(zeros) {
-		_, err = f.WriteAt(zeros, int64(at))
+	blank := bytes.Repeat(blankSector, 1<<20/disk.SectorSize)
+	for at := 0; err == nil && at < ringSize; at += len(blank) {
+		_, err = f.WriteAt(blank, int64(at))
 	}
 	if err == nil {
 		err = cmp.Or(f.Sync(), c.Disk.SyncDir(c.Dir))

@@ -76,7 +76,7 @@ func (l *Log) requestCheckpoint(ctx context.Context) (err error) {
 		err = ctx.Err()
 	}
 	if err != nil {
-		return lcfs.Errorf(opHold, lcfs.Unavailable, "the mount cannot commit its synced writes: %v", err).
+		return lcfs.Errorf(opHold, lcfs.Unavailable, "%v", err).
 			WithRemedy("make room on the disk of %s, or check that disk", l.cfg.Dir)
 	}
 	return nil

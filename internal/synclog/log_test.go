@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -202,9 +203,9 @@ func TestDamageIsFound(t *testing.T) {
 	if clear(ended[len(ring):][:pageSize]); len(parseRing(ended).records) > 0 {
 		t.Error("one lost page brings ended records back")
 	}
-	clear(ring[recordSize : 2*recordSize])
-	if !parseRing(ring).isDamaged {
-		t.Error("a lost record is no damage")
+	copy(ring[recordSize:], bytes.Repeat(blankSector, recordSize/disk.SectorSize))
+	if !parseRing(ring).isDamaged || !parseRing(make([]byte, pageSize)).isDamaged {
+		t.Error("a lost record, or an erased page, is no damage")
 	}
 	d := &disk.Mem{}
 	if _, isDamaged := readEntries(t, d); !isDamaged {
@@ -223,15 +224,13 @@ func TestHold(t *testing.T) {
 		l, _ := newLog(t, &disk.Mem{})
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
-		failures := make(chan error, 2)
-		failures <- lcfs.NoSpace
-		close(failures)
+		var hasRoom atomic.Bool
 		l.NoteSession(lcfs.SessionID{1})
 		must(t, l.Sync(l.Add([]byte("a"))))
 		go l.Run(ctx, keepPlain, func(context.Context) error {
 			position, _ := l.Cut()
-			if err := <-failures; err != nil {
-				return err
+			if !hasRoom.Load() {
+				return lcfs.NoSpace
 			}
 			return l.Trim(position)
 		})
@@ -242,6 +241,7 @@ func TestHold(t *testing.T) {
 		if _, err := l.Hold(bg); lcfs.KindOf(err) != lcfs.Unavailable {
 			t.Errorf("after a failed checkpoint: %v", err)
 		}
+		hasRoom.Store(true)
 		release, err := l.HoldForSession(bg, make([]byte, len(own)))
 		must(t, err)
 		if _, hasRecords := l.Cut(); hasRecords || l.Add([]byte("c")) != 0 {

@@ -50,13 +50,22 @@ func appendSectors(dst []byte, floor uint64, r Record) []byte {
 		n := min(len(rest), payloadSize-len(head))
 		dst = append(append(dst, head...), rest[:n]...)
 		dst = append(dst, make([]byte, start+payloadSize-len(dst))...)
-		dst = order.AppendUint64(order.AppendUint64(dst, floor), r.Number)
-		dst = order.AppendUint16(order.AppendUint16(dst, uint16(index)), uint16(count))
-		dst = order.AppendUint32(dst, checksum(dst[start:]))
+		dst = appendTrailer(dst, trailer{floor, r.Number, index, count})
 		head, rest = nil, rest[n:]
 	}
 	return dst
 }
+
+// appendTrailer completes the sector whose payload ends dst.
+func appendTrailer(dst []byte, t trailer) []byte {
+	start := len(dst) - payloadSize
+	dst = order.AppendUint64(order.AppendUint64(dst, t.floor), t.number)
+	dst = order.AppendUint16(order.AppendUint16(dst, uint16(t.index)), uint16(t.count))
+	return order.AppendUint32(dst, checksum(dst[start:]))
+}
+
+// blankSector fills a new ring. With zeros, a sector that the disk has erased would look unused.
+var blankSector = appendTrailer(make([]byte, payloadSize), trailer{count: 1})
 
 func checksum(sector []byte) uint32 { return crc32.Checksum(sector[:summedSize], castagnoli) }
 
@@ -82,11 +91,7 @@ func parseRing(ring []byte) (c ringContent) {
 	var floor uint64
 	starts := map[uint64]int{} // of records, by their numbers
 	for at := 0; at+disk.SectorSize <= len(ring); at += disk.SectorSize {
-		sector := ring[at : at+disk.SectorSize]
-		if [disk.SectorSize]byte(sector) == [disk.SectorSize]byte{} {
-			continue
-		}
-		t, isIntact := parseTrailer(sector)
+		t, isIntact := parseTrailer(ring[at:])
 		if !isIntact {
 			c.isDamaged = true
 			continue

@@ -53,13 +53,14 @@ func (d *Data) SalvageUnmade(inos []lcfs.Ino) {
 }
 
 // CopyUncommitted returns a copy of the uncommitted bytes of all files, except those that
-// Config.Keep has got. The bytes stay pending, and the copies need no DropLost.
+// Config.Keep or the sync log has got. The bytes stay pending, and the copies need no DropLost.
 func (d *Data) CopyUncommitted() (copies []*Lost) {
 	files := d.pinAll()
 	defer unpinAll(files)
 	for _, f := range files {
 		f.mu.RLock()
-		if l := f.listUncommitted(); len(l.Parts) > 0 && !f.unmade {
+		isElsewhere := f.unmade || f.isWhollyLogged()
+		if l := f.listUncommitted(); len(l.Parts) > 0 && !isElsewhere {
 			l.cloneBytes()
 			copies = append(copies, l)
 		}

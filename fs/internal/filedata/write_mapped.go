@@ -192,8 +192,11 @@ func (f *file) isBackingOff() bool {
 // The caller holds mu.
 func (f *file) explainWait(failure error) error {
 	if f.isLogged() {
-		return lcfs.Errorf("flush", lcfs.KindOf(failure), "synced writes of inode %d wait in the sync log: %v", f.ino,
-			failure)
+		why := "the volume has no room for their commit"
+		if !LacksRoom(failure) {
+			why = failure.Error()
+		}
+		return lcfs.Errorf("flush", lcfs.KindOf(failure), "synced writes are safe in the sync log, but %s", why)
 	}
 	return lcfs.Errorf("flush", lcfs.NoSpace, "stores through a mapping of inode %d wait in memory for room", f.ino)
 }

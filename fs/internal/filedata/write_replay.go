@@ -19,7 +19,7 @@ func (d *Data) ReplaySyncLog() (files int, err error) {
 	for _, e := range entries {
 		d.replayEntry(e)
 	}
-	d.markLogged(entries)
+	d.markLogged(entries, lcfs.Range{})
 	return int(d.checkpoints.files.Load()), nil
 }
 
@@ -39,7 +39,7 @@ func (d *Data) replayEntry(e logrecord.Entry) {
 // the inherited and the committed bytes are at least as new. So damage loses nothing either.
 func (d *Data) inheritSyncLog() error {
 	entries, _, err := d.readSyncLog()
-	d.markLogged(entries)
+	d.markLogged(entries, everything)
 	return err
 }
 
@@ -66,13 +66,16 @@ func (d *Data) readSyncLog() (entries []logrecord.Entry, isDamaged bool, err err
 	return entries, isDamaged, nil
 }
 
-// markLogged records that the files of an earlier process's entries are logged. Their unlogged
-// ranges are unknown, so they get no entry before the first checkpoint, which ends all old records.
-func (d *Data) markLogged(entries []logrecord.Entry) {
+// markLogged records that the files of an earlier process's entries are logged, apart from a
+// range. They get no entry before the first checkpoint, which ends all old records.
+func (d *Data) markLogged(entries []logrecord.Entry, unlogged lcfs.Range) {
 	for _, e := range entries {
 		f := d.pinFile(e.Ino, true)
 		f.mu.Lock()
 		f.setLogState(logState{last: 1, size: maxEntry + 1})
+		if unlogged.Len > 0 {
+			f.logged.unlogged.Put(unlogged, noValue{})
+		}
 		f.mu.Unlock()
 		d.unpin(f)
 	}

@@ -26,6 +26,8 @@ type SyncLog struct {
 	Keys logrecord.Keys
 	// FlushNames waits until the masters have applied all changes of names and attributes.
 	FlushNames func(context.Context) error
+	// IsGone reports whether a file has neither a name nor a handle.
+	IsGone func(context.Context, lcfs.Ino) bool
 }
 
 // checkpoints is the state of a Data with a sync log.
@@ -50,6 +52,10 @@ func (noValue) Slice(_, _ int64) noValue { return noValue{} }
 // isLogged reports whether the sync log has records of the file that count. The caller holds mu, or
 // the last pin.
 func (f *file) isLogged() bool { return f.logged.last != 0 }
+
+// isWhollyLogged reports whether a replay would bring all uncommitted bytes back. The caller holds
+// mu.
+func (f *file) isWhollyLogged() bool { return f.isLogged() && f.logged.unlogged.Len() == 0 }
 
 // mustKeepBytes reports whether the bytes of a failed job become dirty again, because fsync may
 // have confirmed them. Bytes that can never be committed go to lost+found instead, or they would
@@ -212,7 +218,10 @@ func (d *Data) Checkpoint(ctx context.Context) error {
 	}
 	all := d.pinAll()
 	defer unpinAll(all)
-	logged := selectLogged(all)
+	logged := selectFiles(all, (*file).isLogged)
+	if err := d.dropWaitingIfGone(ctx, logged); err != nil {
+		return err
+	}
 	if err := d.commitFiles(ctx, logged, everything, chunkio.Job{Wait: true, Attend: true}); err != nil {
 		return err
 	}
@@ -234,15 +243,33 @@ func (d *Data) Checkpoint(ctx context.Context) error {
 	return nil
 }
 
-func selectLogged(files []*file) (logged []*file) {
+// dropWaitingIfGone drops the bytes of removed files that wait for room. A commit would skip them,
+// but needs room first.
+func (d *Data) dropWaitingIfGone(ctx context.Context, files []*file) error {
+	for _, f := range selectFiles(files, func(f *file) bool { return f.waiting > 0 }) {
+		if !d.cfg.SyncLog.IsGone(ctx, f.ino) {
+			continue
+		}
+		if err := d.cfg.SyncLog.FlushNames(ctx); err != nil {
+			return err
+		}
+		f.mu.Lock()
+		f.dropDirty(everything)
+		f.mu.Unlock()
+	}
+	return nil
+}
+
+// selectFiles calls matches with the lock of each file.
+func selectFiles(files []*file, matches func(*file) bool) (some []*file) {
 	for _, f := range files {
 		f.mu.RLock()
-		if f.isLogged() {
-			logged = append(logged, f)
+		if matches(f) {
+			some = append(some, f)
 		}
 		f.mu.RUnlock()
 	}
-	return logged
+	return some
 }
 
 // runCheckpoints serves the sync log until ctx ends.

@@ -58,6 +58,16 @@ func ReadRecord(ctx context.Context, view Viewer, ino lcfs.Ino) (meta.Inode, err
 	return rec, err
 }
 
+// IsGone reports whether an inode is freed, or has neither a name nor a handle.
+func IsGone(ctx context.Context, db *metadata.DB, ino lcfs.Ino) (isUnused bool) {
+	err := db.Peek(ctx, func(tx *metadata.Tx) error {
+		n, err := tx.Inode(ino)
+		isUnused = err == nil && inoIfUnused(tx, n) != 0
+		return err
+	})
+	return isUnused || lcfs.KindOf(err) == lcfs.Stale
+}
+
 // Span returns the range from the first to the last of some ascending extents.
 func Span(extents []meta.Extent) lcfs.Range {
 	return lcfs.Range{Off: extents[0].Off, Len: extents[len(extents)-1].Range().End() - extents[0].Off}
