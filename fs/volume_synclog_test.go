@@ -407,8 +407,8 @@ func TestLoggedBytesWaitForRoom(t *testing.T) {
 		if waiting := l.v.FlushUnlessFull(bg); len(waiting) > 0 || !l.cfg.SyncLog.HasRecords() {
 			l.Errorf("%q count as unsent, or the commit has found room", waiting)
 		}
-		if _, err := l.v.TakeTemporarySnapshot(bg, "test"); err == nil {
-			l.Error("a snapshot lacks synced bytes")
+		if _, err := l.v.TakeTemporarySnapshot(bg, "test"); lcfs.KindOf(err) != lcfs.NoSpace {
+			l.Errorf("a snapshot without the synced bytes: %v", err)
 		}
 		must(l, l.v.Root(bg).Remove("a"))
 		if time.Sleep(time.Minute); l.cfg.SyncLog.HasRecords() {

@@ -16,8 +16,8 @@ const (
 	guardLife    = 10 * time.Millisecond // of an answer of the guard
 )
 
-// Hold returns when no record counts, and keeps it so until release. Kind Unavailable if the owner
-// cannot commit the records, or if there is no owner.
+// Hold returns when no record counts, and keeps it so until release. Kinds: NoSpace or IO if the
+// owner cannot commit the records; Unavailable if there is no owner.
 func (l *Log) Hold(ctx context.Context) (release func(), err error) {
 	if l == nil {
 		return func() {}, nil
@@ -45,12 +45,16 @@ func (l *Log) Hold(ctx context.Context) (release func(), err error) {
 	return release, nil
 }
 
-// HoldForSession is Hold for the stream of a session. The owner's session needs none.
+// HoldForSession is Hold for the stream of a session. The owner's session needs none. Each error
+// has Kind Unavailable, so that the mount tries again.
 func (l *Log) HoldForSession(ctx context.Context, sid []byte) (release func(), err error) {
 	if l.isOwnSession(sid) {
 		return func() {}, nil
 	}
-	return l.Hold(ctx)
+	if release, err = l.Hold(ctx); err != nil {
+		return nil, lcfs.Errorf("open session", lcfs.Unavailable, "%w", err)
+	}
+	return release, nil
 }
 
 func (l *Log) isOwnSession(sid []byte) bool {
@@ -75,11 +79,14 @@ func (l *Log) requestCheckpoint(ctx context.Context) (err error) {
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
-	if err != nil {
-		return lcfs.Errorf(opHold, lcfs.Unavailable, "%v", err).
-			WithRemedy("make room on the disk of %s, or check that disk", l.cfg.Dir)
+	if err == nil {
+		return nil
 	}
-	return nil
+	// Other kinds would make a mount that has asked for a snapshot reconnect, or end its session.
+	if lcfs.KindOf(err) == lcfs.NoSpace {
+		return lcfs.Errorf(opHold, lcfs.NoSpace, "%v", err).WithRemedy("make room on the disk of %s", l.cfg.Dir)
+	}
+	return lcfs.Errorf(opHold, lcfs.IO, "%v", err).WithRemedy("see the mount's log, and try again")
 }
 
 // RefuseUnreplayed returns the error for a program that needs the volume before a mount has

@@ -238,7 +238,7 @@ func TestHold(t *testing.T) {
 		if _, err := l.HoldForSession(bg, own[:]); err != nil || l.Add([]byte("b")) == 0 {
 			t.Errorf("the owner's session holds the log: %v", err)
 		}
-		if _, err := l.Hold(bg); lcfs.KindOf(err) != lcfs.Unavailable {
+		if _, err := l.Hold(bg); lcfs.KindOf(err) != lcfs.NoSpace {
 			t.Errorf("after a failed checkpoint: %v", err)
 		}
 		hasRoom.Store(true)
