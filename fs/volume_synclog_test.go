@@ -3,7 +3,6 @@ package fs
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -247,47 +246,25 @@ func TestFsyncDuringFlushMakesNoEntry(t *testing.T) {
 	})
 }
 
-// TestSnapshotHasLoggedBytes has a database remove its journal after the flush that precedes each
-// snapshot.
+// TestSnapshotHasLoggedBytes has a database log a page and remove its journal, during the flush
+// that precedes a snapshot.
 func TestSnapshotHasLoggedBytes(t *testing.T) {
 	withLocalVolume(t, func(l *localVolume) {
-		f := l.create("db", "00000000")
-		stop, stopped := make(chan struct{}), make(chan struct{})
+		db, other := l.create("db", "old"), l.create("other", "")
+		must(l, l.create("journal", "").Close())
+		l.logWrite(other, 0, "makes the flush wait")
+		reached, release := l.cfg.Fault.Block("synclog.committed", l.cfg.Fault.Hits("synclog.committed")+1)
+		taken := make(chan string)
 		go func() {
-			defer close(stopped)
-			for n := 1; !isClosed(stop); n++ {
-				text := fmt.Sprintf("%08d", n)
-				_, _ = f.WriteAt([]byte(text), 0) // the comparison shows a failure
-				_ = f.Sync()
-				_ = l.root.Mkdir("after-"+text, 0o755)
-				_ = l.v.db.Flush(bg)
-				if n%50 == 0 {
-					time.Sleep(time.Millisecond) // lets virtual time pass
-				}
-			}
+			dir, _ := l.v.TakeTemporarySnapshot(bg, "test") // the comparison shows a failure
+			taken <- dir + "/"
 		}()
-		for n := range 20 {
-			dir, err := l.v.TakeTemporarySnapshot(bg, "test")
-			must(l, err)
-			b, _ := l.root.ReadFile(dir + "/db")
-			var has int
-			_, _ = fmt.Sscanf(string(b), "%d", &has)
-			if _, err := l.root.Stat(fmt.Sprintf("%s/after-%08d", dir, has+1)); err == nil {
-				l.Errorf("snapshot %d has the bytes %q, and a change that followed a later fsync", n, b)
-			}
-		}
-		close(stop)
-		<-stopped
+		<-reached
+		l.logWrite(db, 0, "NEW")
+		must(l, l.root.Remove("journal"))
+		release()
+		l.wantContent(l.root, <-taken+"db", "NEW")
 	})
-}
-
-func isClosed(c chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 func TestSecondMountEndsSyncLog(t *testing.T) {
@@ -300,7 +277,7 @@ func TestSecondMountEndsSyncLog(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		l.writeAndSync(f, 0, "two")
-		if l.v.data.PendingBytes(f.file.Ino) > 0 {
+		if l.v.data.PendingBytes(f.file.Ino) > 0 || l.v.data.MayLog() {
 			l.Error("an fsync beside another session has made no commit")
 		}
 		must(l, second.Root(bg).WriteFile("a", []byte("theirs"), 0))

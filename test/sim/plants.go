@@ -16,7 +16,7 @@ var elsewhere = map[string][2]string{
 	"what a server says of an earlier replica counts": {"master/internal/state", "TestScripts"},
 	"surplus replicas go without proof of others":     {"master", "TestSurplusIsProven"},
 	// The simulation has no local volume.
-	"sync log: a flush ends no record":          {"fs", "TestReplayKeepsLaterChanges"},
+	"sync log: a flush ends no record":          {"fs", "TestReplayKeepsLaterMtime"},
 	"sync log: an entry during a flush":         {"fs", "TestFsyncDuringFlushMakesNoEntry"},
 	"sync log: an entry lacks flushed bytes":    {"fs", "TestReplayKeepsLaterChanges"},
 	"sync log: a checkpoint commits nothing":    {"fs", "TestCheckpointKeepsBytes"},
