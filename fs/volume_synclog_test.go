@@ -210,6 +210,31 @@ func TestCheckpointKeepsBytes(t *testing.T) {
 	})
 }
 
+// TestJournalsKeepUsingSyncLog removes more logged files than the log may have at once, as a
+// database does with its journals. Their logged bytes need no commit.
+func TestJournalsKeepUsingSyncLog(t *testing.T) {
+	withLocalVolume(t, func(l *localVolume) {
+		for range 300 {
+			journal, err := l.root.OpenFile("journal", os.O_RDWR|os.O_CREATE, 0o644)
+			must(l, err)
+			must(l, l.v.db.FlushJournal(bg))
+			before := l.cfg.Fault.Hits("synclog.written")
+			l.writeAndSync(journal, 0, "page")
+			if l.cfg.Fault.Hits("synclog.written") == before {
+				l.Fatal("an fsync has made a commit")
+			}
+			must(l, journal.Close())
+			must(l, l.root.Remove("journal"))
+			synctest.Wait()
+		}
+		before := l.cfg.Fault.Hits("chunkio.commit")
+		must(l, l.v.data.Checkpoint(bg))
+		if l.cfg.Fault.Hits("chunkio.commit") > before {
+			l.Error("the checkpoint has committed bytes of removed files")
+		}
+	})
+}
+
 func TestReplayKeepsLaterMtime(t *testing.T) {
 	withLocalVolume(t, func(l *localVolume) {
 		f, then := l.create("a", ""), time.Unix(1e9, 0)

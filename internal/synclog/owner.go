@@ -73,6 +73,14 @@ func (l *Log) ReadRecords() (records []Record, isDamaged bool, err error) {
 // holds mu.
 func (l *Log) isFilling() bool { return l.file == nil || l.head-l.tail > checkpointBytes }
 
+// HastenCheckpoint makes the next checkpoint due. It does not wait.
+func (l *Log) HastenCheckpoint() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.since = time.Time{}
+	wait.Wake(l.wake)
+}
+
 // HasRecords reports whether records may count.
 func (l *Log) HasRecords() bool {
 	l.mu.Lock()

@@ -17,7 +17,7 @@ import (
 
 const (
 	maxEntry       = 256 << 10 // bytes; a larger fsync makes a commit
-	maxLoggedFiles = 256
+	maxLoggedFiles = 256       // limits the memory that can wait for room; half of it starts a checkpoint
 )
 
 // SyncLog is the sync log of a local volume, with the functions that its owner needs.
@@ -135,8 +135,12 @@ func (f *file) addEntry() (number uint64) {
 	if *entry, ok = logrecord.AppendEntry((*entry)[:0], of, runs, isInMemory); !ok {
 		return 0
 	}
-	if number = f.d.cfg.SyncLog.Log.Add(*entry); number != 0 {
-		f.setLogState(logState{last: number})
+	if number = f.d.cfg.SyncLog.Log.Add(*entry); number == 0 {
+		return 0
+	}
+	f.setLogState(logState{last: number})
+	if f.d.checkpoints.files.Load() >= maxLoggedFiles/2 {
+		f.d.cfg.SyncLog.Log.HastenCheckpoint()
 	}
 	return number
 }
@@ -219,7 +223,7 @@ func (d *Data) Checkpoint(ctx context.Context) error {
 	all := d.pinAll()
 	defer unpinAll(all)
 	logged := selectFiles(all, (*file).isLogged)
-	if err := d.dropWaitingIfGone(ctx, logged); err != nil {
+	if err := d.dropBytesIfGone(ctx, logged); err != nil {
 		return err
 	}
 	if err := d.commitFiles(ctx, logged, everything, chunkio.Job{Wait: true, Attend: true}); err != nil {
@@ -243,16 +247,19 @@ func (d *Data) Checkpoint(ctx context.Context) error {
 	return nil
 }
 
-// dropWaitingIfGone drops the bytes of removed files that wait for room. A commit would skip them,
-// but needs room first.
-func (d *Data) dropWaitingIfGone(ctx context.Context, files []*file) error {
-	for _, f := range selectFiles(files, func(f *file) bool { return f.waiting > 0 }) {
-		if !d.cfg.SyncLog.IsGone(ctx, f.ino) {
-			continue
-		}
-		if err := d.cfg.SyncLog.FlushNames(ctx); err != nil {
-			return err
-		}
+// dropBytesIfGone drops the bytes of files whose removal is durable, such as a database's journals.
+// A commit would skip them too, but only after it has found room for them and has sealed them.
+func (d *Data) dropBytesIfGone(ctx context.Context, files []*file) error {
+	s := d.cfg.SyncLog
+	isPresent := func(f *file) bool { return !s.IsGone(ctx, f.ino) }
+	gone := slices.DeleteFunc(slices.Clone(files), isPresent)
+	if len(gone) == 0 {
+		return nil
+	}
+	if err := s.FlushNames(ctx); err != nil {
+		return err
+	}
+	for _, f := range slices.DeleteFunc(gone, isPresent) { // the flush may have lost a removal
 		f.mu.Lock()
 		f.dropDirty(everything)
 		f.mu.Unlock()
