@@ -169,12 +169,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	if a == nil {
 		return lcfs.Errorf("attach", lcfs.Unavailable, "the master did not answer as one")
 	}
-	// Restored masters on this machine may be a trial. To obey them would shut out the real ones.
-	if c.isGuess && first.Incarnation != hello.Incarnation {
-		return lcfs.Errorf("attach", lcfs.Fenced, "the master is restored from a backup; to follow it, give --master %s",
-			master.Addr)
-	}
-	if err := c.refusePastLeader(first); err != nil {
+	if err := c.acceptLeader(master.Addr, hello, first); err != nil {
 		return err
 	}
 	c.s.setClock(a.Now)
@@ -210,6 +205,22 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 			return err
 		}
 	}
+}
+
+// acceptLeader decides by a master's first order whether to obey it. Kind Fenced.
+func (c *controlStream) acceptLeader(addr string, hello *wire.Attach, first *wire.Order) error {
+	// Restored masters on this machine may be a trial. To obey them would shut out the real ones.
+	if c.isGuess && first.Incarnation != hello.Incarnation {
+		return lcfs.Errorf("attach", lcfs.Fenced, "the master is restored from a backup; to follow it, give --master %s",
+			addr)
+	}
+	if err := c.refusePastLeader(first); err != nil {
+		return err
+	}
+	if first.Position.GetSucceeded() != hello.Position.GetSucceeded() {
+		c.s.store.SavePosition() // keeps the replaced masters from taking this server back
+	}
+	return nil
 }
 
 // comparePositions orders two stored positions of the masters' log. A position that cannot be

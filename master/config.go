@@ -30,6 +30,11 @@ type Config struct {
 	// Masters are further addresses (HOST:PORT) at which the other masters may be.
 	Masters []string
 
+	// Zone is where the status shows this master; "" = in the zone of its machine's chunkserver.
+	Zone string
+	// Standby makes this master lead only while no other master can.
+	Standby bool
+
 	// Replicas and MinReplicas are the first settings of a new cluster; `lcfs set` changes them.
 	Replicas    int
 	MinReplicas int
@@ -82,7 +87,8 @@ type Config struct {
 	CatchUp time.Duration
 
 	// KeptOut, if not nil, is called when this master stops taking part, or does not begin to,
-	// because another process runs on a copy of its directory or on the original.
+	// because another process runs on a copy of its directory or on the original, or because a
+	// restored master has replaced it.
 	KeptOut func(why error)
 
 	now func() time.Time // for the test of a clock that jumps; nil = time.Now

@@ -44,6 +44,7 @@ type Master struct {
 	gossip      gossip
 	parting     divergence
 	duplication duplicateCheck
+	succession  successorCheck
 	inside      *inside.Server // for mounts and chunkservers in this process
 
 	streams  sync.WaitGroup // goroutines that serve streams; they end after the gRPC server
@@ -59,8 +60,8 @@ type Master struct {
 // Run runs the master whose data is in c.Dir until ctx ends or a fatal error occurs, and returns
 // that error. It calls ready, which may be nil, once the master serves. A master whose state has
 // parted from the others', or whose machine has got a new address, starts again as a new Master,
-// without another call of ready. A master that finds itself to be a duplicate calls c.KeptOut, and
-// waits for the end of ctx.
+// without another call of ready. A master that finds itself to be a duplicate, or replaced by a
+// restore, calls c.KeptOut, and waits for the end of ctx.
 //
 // Kinds: NotFound if the directory holds no master; Busy, VersionMismatch, Corrupt; NotPermitted if
 // c.Private is set and the cluster has other servers.
@@ -98,9 +99,9 @@ func Run(ctx context.Context, c Config, ready func(*Master)) error {
 
 func newMaster(c Config, dir *datadir.Dir, syncLog *synclog.Log) *Master {
 	m := &Master{cfg: c, log: c.logger(), serving: make(chan struct{})}
-	m.parting.m, m.duplication.m = m, m
+	m.parting.m, m.duplication.m, m.succession.m = m, m, m
 	m.self = &local.Master{ID: lcfs.ServerID(dir.Identity.ID), Dir: dir, Network: c.Network, Log: m.log,
-		Told: c.Masters, SyncLog: syncLog,
+		Told: c.Masters, SyncLog: syncLog, Zone: c.Zone, Standby: c.Standby,
 		Process: rand.Uint64(), Private: c.Private, Parted: m.parting.describe,
 		Version: cmp.Or(c.Version, version.Current())}
 	m.gate = access.NewGate(m.self, func() bool { return m.leading.Load() != nil })
@@ -119,7 +120,11 @@ func runOnce(ctx context.Context, cancel func(error), m *Master, ready func(*Mas
 	done := make(chan error, 1)
 	go func() {
 		err := m.run(ctx, cancel, ready)
-		if err == nil && m.duplication.original.Load() != nil {
+		switch {
+		case err != nil:
+		case m.succession.found.Load() != nil:
+			err = m.succession.keepReportingSuccessor(ctx)
+		case m.duplication.original.Load() != nil:
 			m.duplication.keepReportingDuplicate(ctx)
 		}
 		done <- err
@@ -159,6 +164,9 @@ func fatalCause(ctx context.Context) error {
 
 // run opens the listener, the state and the log, and serves until ctx ends.
 func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)) (err error) {
+	if isReplaced, err := m.succession.readMark(); isReplaced || err != nil {
+		return err
+	}
 	listener, err := m.cfg.Network.Listen(m.cfg.Listen)
 	if err != nil {
 		return lcfs.E("listen", lcfs.KindOf(err), err)
@@ -207,7 +215,7 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 		}
 	}
 	switch err := m.serve(ctx, forGRPC, forEnrol, forLanes, ready); {
-	case err != nil:
+	case err != nil || m.succession.found.Load() != nil:
 		return err
 	case m.parting.kept.Load():
 		return m.parting.leaveConsensus()
@@ -256,6 +264,11 @@ func (m *Master) followLeadership(ctx context.Context) {
 		if l != nil && (!self || term != l.term.Number || ctx.Err() != nil) {
 			l.stop()
 			l = nil
+		}
+		if self && l == nil {
+			m.succession.askOtherMasters(ctx) // before the term can confirm a write
+			_, stillLeads, now := m.self.Node.Leader()
+			self = stillLeads && now == term // otherwise Changes has a signal
 		}
 		if ctx.Err() != nil {
 			return

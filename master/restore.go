@@ -35,7 +35,7 @@ func Restore(c Config, owner *keys.Identity, backup io.Reader) error {
 		if _, err := r.beginIncarnation(m, owner); err != nil {
 			return err
 		}
-		return r.dismissOtherMasters(m)
+		return r.replaceMasters(m)
 	}
 	return r.run()
 }
@@ -152,12 +152,13 @@ func (r *restoration) beginIncarnation(m *state.Machine, owner *keys.Identity) (
 		Keyring: state.Keyring{Serial: next.Serial(), Data: next.Bytes()}})
 }
 
-// dismissOtherMasters marks the other masters as left. If r.ID is the name of a server that has
-// left, this master gets another name.
-func (r *restoration) dismissOtherMasters(m *state.Machine) error {
+// replaceMasters marks the other masters as left, and records the restore. If r.ID is the name of a
+// server that has left, this master gets another name.
+func (r *restoration) replaceMasters(m *state.Machine) error {
 	var servers []state.Server
+	var lineage state.Lineage
 	m.View(func(v *state.View) {
-		servers = v.Servers()
+		servers, lineage = v.Servers(), v.Lineage()
 		if s, _ := v.Server(r.ID); s.State == state.ServerLeft {
 			r.ID = lcfs.ServerID(access.FreeName(v, lcfs.RoleMaster))
 		}
@@ -170,7 +171,7 @@ func (r *restoration) dismissOtherMasters(m *state.Machine) error {
 			}
 		}
 	}
-	return nil
+	return applyWithoutLog(m, lineage.RecordRestore(time.Now()))
 }
 
 // applyWithoutLog applies a command that every sound state accepts.

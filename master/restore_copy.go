@@ -49,7 +49,7 @@ func RestoreCopy(ctx context.Context, c Config, owner *keys.Identity, from Offsi
 			if err := m.FinishSweeps(ctx); err != nil {
 				return err
 			}
-			return r.dismissOtherMasters(m)
+			return r.replaceMasters(m)
 		}
 		s, err := secrets.New(cid)
 		if err != nil {

@@ -36,6 +36,8 @@ type rollback struct {
 	before int64                       // time of the last change before this term; 0: unknown
 	mu     wait.Mutex                  // held while an incarnation begins
 	lost   atomic.Pointer[events.Lost] // nil: this leader knows of no loss
+
+	refused atomic.Pointer[refusal] // nil: no member has come from a successor
 }
 
 func newRollback(l *leader) *rollback {
@@ -44,10 +46,13 @@ func newRollback(l *leader) *rollback {
 }
 
 // checkPosition begins a new incarnation if p proves a command that this log lacks. Kinds:
-// Unavailable if another master may still have the command; Unauthenticated if p has no valid
-// proof.
+// Unavailable if another master may still have the command, or from refuseOtherSidesMember;
+// Unauthenticated if p has no valid proof.
 func (l *rollback) checkPosition(ctx context.Context, p *wire.LogPosition) error {
 	const op = "compare with the masters' log"
+	if err := l.refuseOtherSidesMember(p); err != nil {
+		return err
+	}
 	if !l.term.Lacks(p) {
 		return nil
 	}
@@ -116,6 +121,7 @@ func (l *rollback) Reasons() (out []status.Reason) {
 		return []status.Reason{{Health: status.Degraded, Server: l.term.ID, What: describeLostChanges(l.term.ID, lost),
 			Remedy: "wait some seconds"}}
 	}
+	out = append(l.describePredecessor(), l.refused.Load().listReasons()...)
 	if lost := events.ParseLost(l.recordedEvent()); lost != nil && time.Since(lost.Told) < remindFor {
 		out = append(out, status.Reason{Health: status.Healthy, What: lost.String(),
 			Remedy: "see 'The masters have gone back' in docs/12-repair.md"})

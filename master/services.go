@@ -53,7 +53,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
-	m.duplication.end = cancel
+	m.duplication.end, m.succession.end = cancel, cancel
 	running.Go(func() { _ = server.Serve(listener) })
 	running.Go(func() { _ = door.Serve(forEnrol) })
 	running.Go(func() { m.serveLanes(ctx, forLanes) })
@@ -69,6 +69,10 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 	running.Go(func() { m.authority.KeepRenewed(ctx) })
 	running.Go(func() { m.parting.watch(ctx, cancel) })
 	running.Go(func() { m.duplication.watch(ctx) })
+	running.Go(func() { m.succession.watch(ctx) })
+	if m.cfg.Standby {
+		running.Go(func() { m.handLeadBack(ctx) })
+	}
 	if !m.cfg.Private { // its backups would lie beside the only copy of the files
 		running.Go(func() { (&backups.Writer{Self: m.self, Save: m.newAdminService(true).SaveAutomatic}).Run(ctx) })
 	}
@@ -323,6 +327,9 @@ func (s controlService) Stream(stream grpc.BidiStreamingServer[wire.Report, wire
 	}
 	if err == nil {
 		err = l.readmitChunkserver(lcfs.ServerID(id))
+	}
+	if err == nil {
+		err = l.recordSuccession()
 	}
 	if err == nil {
 		err = l.servers.Serve(stream, lcfs.ServerID(id), a)

@@ -120,6 +120,14 @@ groups:
             Add disks or chunkservers, or delete files and snapshots that you have made. Before disks are full, the oldest snapshots go that
             were taken by themselves.
 
+      - alert: LcfsMasterBehind
+        expr: max by (server) (lcfs_cluster_master_behind_seconds) > 10 and on (server) lcfs_cluster_server_up == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server }} falls behind the leader"
+          description: A take-over there would lose the latest changes. Its line or its disk is too slow.
+
       - alert: LcfsZoneFull
         expr: max by (zone) (lcfs_cluster_zone_full) == 1
         for: 1h

@@ -212,6 +212,24 @@ tests:
       - { alertname: LcfsOffsiteFailing, eval_time: 12h }
       - { alertname: LcfsOffsiteOverdue, eval_time: 12h }
 
+  - name: a master falls behind, and a dead one has another alert
+    interval: 1m
+    input_series:
+      - { series: 'lcfs_cluster_master_behind_seconds{server="master-2"}', values: "0+60x20" }
+      - { series: 'lcfs_cluster_master_behind_seconds{server="master-3"}', values: "0x4 30x9 0x5" }
+      - { series: 'lcfs_cluster_server_up{server="master-2",role="master"}', values: "0x20" }
+      - { series: 'lcfs_cluster_server_up{server="master-3",role="master"}', values: "1x20" }
+    alert_rule_test:
+      - { alertname: LcfsMasterBehind, eval_time: 8m }
+      - alertname: LcfsMasterBehind
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning, server: master-3 }
+            exp_annotations:
+              summary: master-3 falls behind the leader
+              description: A take-over there would lose the latest changes. Its line or its disk is too slow.
+      - { alertname: LcfsMasterBehind, eval_time: 18m }
+
   - name: a zone is full across a change of the leader, and another one only for a while
     interval: 1m
     input_series:

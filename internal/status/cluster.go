@@ -67,6 +67,8 @@ type Leaderless struct {
 	Master lcfs.ServerID `json:"master"`
 	// Since is when the master last knew a leader; nil: not since its start.
 	Since *time.Time `json:"since,omitempty"`
+	// IsReplaced says that a restore has replaced the master, which reports nothing else.
+	IsReplaced bool `json:"replaced,omitempty"`
 }
 
 // New returns a Cluster with empty lists, since programs loop over them and JSON's null is no list.
@@ -192,6 +194,25 @@ type Zone struct {
 	Counted bool   `json:"counted"`  // false: a chunkserver or room has come since the last count
 	HasRoom bool   `json:"has_room"` // for the chunks that lie only in another zone
 	Full    bool   `json:"full"`     // chunkservers work there, but none has that room
+	// Exposure is nil while the replicas of a chunkserver are in doubt, and until the next count.
+	Exposure *Exposure `json:"exposure,omitempty"`
+}
+
+// Describe names the zone in a sentence.
+func (z Zone) Describe() string {
+	if z.Name == "" {
+		return "the zone without a name"
+	}
+	return "zone " + z.Name
+}
+
+// Exposure says what a fire would cost, by the lengths of the chunks of files and snapshots. Only
+// live chunkservers count.
+type Exposure struct {
+	LostWithZone uint64    `json:"lost_with_zone_bytes"` // cannot be read without the zone
+	Lacks        uint64    `json:"lacks_bytes"`          // cannot be read from the zone alone
+	Owed         uint64    `json:"-"`                    // the part of Lacks that wants several replicas, and can be read
+	At           time.Time `json:"counted_at"`
 }
 
 // The states of a Watcher.

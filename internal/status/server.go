@@ -27,6 +27,13 @@ type Master struct {
 	Stalled bool `json:"stalled,omitempty"`
 	// CannotStart says why the master, which runs, could not start again.
 	CannotStart string `json:"cannot_start,omitempty"`
+	// Restored says that a master from a later restore answers at Addr. Alive is false then.
+	Restored bool `json:"restored,omitempty"`
+
+	Zone    string `json:"zone,omitempty"`
+	Standby bool   `json:"standby,omitempty"`
+	// Behind is the age in seconds of the oldest change that the master may lack; nil: unknown.
+	Behind *float64 `json:"behind_s,omitempty"`
 	Build
 	Disk
 	Parted

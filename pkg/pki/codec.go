@@ -11,6 +11,7 @@ const (
 	labelServerKey  = "lcfs/v1/server-key"
 	labelTicket     = "lcfs/v1/ticket"
 	labelLeader     = "lcfs/v1/leader"
+	labelSuccession = "lcfs/v1/succession"
 	labelPosition   = "lcfs/v1/log-position"
 	labelGossip     = "lcfs/v1/gossip"
 	labelPage       = "lcfs/v1/page"

@@ -67,6 +67,15 @@ func (k TicketKey) Position(incarnation uint32, index uint64, time int64) (proof
 	return [16]byte(sum[:])
 }
 
+// Succession returns a proof that the masters which were restored at this time have replaced the
+// earlier ones.
+func (k TicketKey) Succession(restored int64) (proof [16]byte) {
+	var buf [maxMessage]byte
+	msg := binary.BigEndian.AppendUint64(append(buf[:0], labelSuccession...), uint64(restored))
+	sum := hmacSHA256((*[32]byte)(&k), msg)
+	return [16]byte(sum[:])
+}
+
 // Gossip returns the gossip key for the time after these servers have left. left is sorted by name.
 func (k TicketKey) Gossip(left []lcfs.ServerID) [32]byte {
 	h := sha256.New()

@@ -1928,13 +1928,15 @@ func (x *Hello) GetBriefFlushes() bool {
 // position that a leader has sent, and show it to each later leader. A leader whose log lacks this
 // command then knows that the masters have gone back.
 type LogPosition struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Incarnation   uint32                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	Time          int64                  `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`  // of the command, by the leader's clock; distinguishes commands with the same index
-	Proof         []byte                 `protobuf:"bytes,4,opt,name=proof,proto3" json:"proof,omitempty"` // only masters can make one
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Incarnation     uint32                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Index           uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Time            int64                  `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`           // of the command, by the leader's clock; distinguishes commands with the same index
+	Proof           []byte                 `protobuf:"bytes,4,opt,name=proof,proto3" json:"proof,omitempty"`          // only masters can make one
+	Succeeded       int64                  `protobuf:"varint,5,opt,name=succeeded,proto3" json:"succeeded,omitempty"` // as in LineageReply; masters up to 0.5 send 0
+	SuccessionProof []byte                 `protobuf:"bytes,6,opt,name=succession_proof,json=successionProof,proto3" json:"succession_proof,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LogPosition) Reset() {
@@ -1991,6 +1993,20 @@ func (x *LogPosition) GetTime() int64 {
 func (x *LogPosition) GetProof() []byte {
 	if x != nil {
 		return x.Proof
+	}
+	return nil
+}
+
+func (x *LogPosition) GetSucceeded() int64 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return 0
+}
+
+func (x *LogPosition) GetSuccessionProof() []byte {
+	if x != nil {
+		return x.SuccessionProof
 	}
 	return nil
 }
@@ -10896,10 +10912,14 @@ type UnderstandsReply struct {
 	StateFileBytes uint64                 `protobuf:"varint,20,opt,name=state_file_bytes,json=stateFileBytes,proto3" json:"state_file_bytes,omitempty"`
 	Now            int64                  `protobuf:"varint,21,opt,name=now,proto3" json:"now,omitempty"`                                   // by this master's clock; masters up to 0.4 send 0
 	CannotStart    string                 `protobuf:"bytes,22,opt,name=cannot_start,json=cannotStart,proto3" json:"cannot_start,omitempty"` // why the master could not start again
+	Standby        bool                   `protobuf:"varint,26,opt,name=standby,proto3" json:"standby,omitempty"`
+	CannotLead     bool                   `protobuf:"varint,27,opt,name=cannot_lead,json=cannotLead,proto3" json:"cannot_lead,omitempty"` // its disk is full or has just hung, or its state differs
+	Zone           string                 `protobuf:"bytes,28,opt,name=zone,proto3" json:"zone,omitempty"`
 	// The answer to a search also has these; masters up to 0.5 send none.
 	Hints         []string `protobuf:"bytes,23,rep,name=hints,proto3" json:"hints,omitempty"`       // as in the request
 	Process       uint64   `protobuf:"fixed64,24,opt,name=process,proto3" json:"process,omitempty"` // as in FindOriginalRequest
 	Incarnation   uint32   `protobuf:"varint,25,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Restored      int64    `protobuf:"varint,29,opt,name=restored,proto3" json:"restored,omitempty"` // as in LineageReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11039,6 +11059,27 @@ func (x *UnderstandsReply) GetCannotStart() string {
 	return ""
 }
 
+func (x *UnderstandsReply) GetStandby() bool {
+	if x != nil {
+		return x.Standby
+	}
+	return false
+}
+
+func (x *UnderstandsReply) GetCannotLead() bool {
+	if x != nil {
+		return x.CannotLead
+	}
+	return false
+}
+
+func (x *UnderstandsReply) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
 func (x *UnderstandsReply) GetHints() []string {
 	if x != nil {
 		return x.Hints
@@ -11060,6 +11101,118 @@ func (x *UnderstandsReply) GetIncarnation() uint32 {
 	return 0
 }
 
+func (x *UnderstandsReply) GetRestored() int64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
+}
+
+type LineageRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Addr          string                 `protobuf:"bytes,1,opt,name=addr,proto3" json:"addr,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LineageRequest) Reset() {
+	*x = LineageRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LineageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LineageRequest) ProtoMessage() {}
+
+func (x *LineageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LineageRequest.ProtoReflect.Descriptor instead.
+func (*LineageRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+}
+
+func (x *LineageRequest) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
+// LineageReply has a state.Lineage: the times of the last restore, and of the last one whose master has had a chunkserver.
+type LineageReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Restored      int64                  `protobuf:"varint,1,opt,name=restored,proto3" json:"restored,omitempty"`
+	Succeeded     int64                  `protobuf:"varint,2,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	WorksWithAddr bool                   `protobuf:"varint,3,opt,name=works_with_addr,json=worksWithAddr,proto3" json:"works_with_addr,omitempty"` // this master has lately had a leader, and one of its masters has the caller's address
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LineageReply) Reset() {
+	*x = LineageReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LineageReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LineageReply) ProtoMessage() {}
+
+func (x *LineageReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LineageReply.ProtoReflect.Descriptor instead.
+func (*LineageReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+}
+
+func (x *LineageReply) GetRestored() int64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
+}
+
+func (x *LineageReply) GetSucceeded() int64 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return 0
+}
+
+func (x *LineageReply) GetWorksWithAddr() bool {
+	if x != nil {
+		return x.WorksWithAddr
+	}
+	return false
+}
+
 // FindOriginalRequest asks whether another process runs as the master `id`. Any other master passes
 // the question on, once, to the address that its state has for `id`.
 type FindOriginalRequest struct {
@@ -11070,13 +11223,14 @@ type FindOriginalRequest struct {
 	Host          string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
 	Incarnation   uint32                 `protobuf:"varint,5,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // of its state: a master that was restored from a backup is no copy
 	PassedOn      bool                   `protobuf:"varint,6,opt,name=passed_on,json=passedOn,proto3" json:"passed_on,omitempty"`
+	Restored      *int64                 `protobuf:"varint,7,opt,name=restored,proto3,oneof" json:"restored,omitempty"` // as in LineageReply; missing: the master has no state yet, or runs 0.5 or older
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11088,7 +11242,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11101,7 +11255,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -11146,6 +11300,13 @@ func (x *FindOriginalRequest) GetPassedOn() bool {
 	return false
 }
 
+func (x *FindOriginalRequest) GetRestored() int64 {
+	if x != nil && x.Restored != nil {
+		return *x.Restored
+	}
+	return 0
+}
+
 // FindOriginalReply says where that other process runs; addr is "" if none has answered.
 type FindOriginalReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11158,7 +11319,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11170,7 +11331,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11183,7 +11344,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -11215,7 +11376,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11227,7 +11388,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11240,7 +11401,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 type IdentifyClusterReply struct {
@@ -11253,7 +11414,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11265,7 +11426,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11278,7 +11439,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -11303,7 +11464,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11315,7 +11476,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11328,7 +11489,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 // OffsiteLock has an offsite.Memory; masters of 0.4 send only its incarnation. A new incarnation ends the lock.
@@ -11345,7 +11506,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11357,7 +11518,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11370,7 +11531,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -11417,7 +11578,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11429,7 +11590,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11442,7 +11603,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -11465,7 +11626,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11477,7 +11638,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11490,7 +11651,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -11536,7 +11697,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11548,7 +11709,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11561,7 +11722,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -11616,7 +11777,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11628,7 +11789,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11641,7 +11802,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -11667,7 +11828,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11679,7 +11840,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11692,7 +11853,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -11712,7 +11873,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11724,7 +11885,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11737,7 +11898,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -11763,7 +11924,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11775,7 +11936,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11788,7 +11949,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -11811,7 +11972,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11823,7 +11984,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11836,7 +11997,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -11885,7 +12046,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11897,7 +12058,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11910,7 +12071,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -11936,7 +12097,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11948,7 +12109,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11961,7 +12122,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -11985,7 +12146,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11997,7 +12158,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12010,7 +12171,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -12052,7 +12213,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12064,7 +12225,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12077,7 +12238,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -12113,7 +12274,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12125,7 +12286,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12138,7 +12299,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -12175,7 +12336,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12187,7 +12348,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12200,7 +12361,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -12242,7 +12403,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12254,7 +12415,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12267,7 +12428,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -12300,7 +12461,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12312,7 +12473,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12325,7 +12486,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *SetVolumeReply) GetWarning() string {
@@ -12345,7 +12506,7 @@ type SuspendVolumeRequest struct {
 
 func (x *SuspendVolumeRequest) Reset() {
 	*x = SuspendVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12357,7 +12518,7 @@ func (x *SuspendVolumeRequest) String() string {
 func (*SuspendVolumeRequest) ProtoMessage() {}
 
 func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12370,7 +12531,7 @@ func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *SuspendVolumeRequest) GetNumber() uint32 {
@@ -12396,7 +12557,7 @@ type SuspendVolumeReply struct {
 
 func (x *SuspendVolumeReply) Reset() {
 	*x = SuspendVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12408,7 +12569,7 @@ func (x *SuspendVolumeReply) String() string {
 func (*SuspendVolumeReply) ProtoMessage() {}
 
 func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12421,7 +12582,7 @@ func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeReply.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *SuspendVolumeReply) GetUnflushed() []string {
@@ -12441,7 +12602,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12453,7 +12614,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12466,7 +12627,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -12489,7 +12650,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12501,7 +12662,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12514,7 +12675,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -12555,7 +12716,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12567,7 +12728,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12580,7 +12741,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -12606,7 +12767,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12618,7 +12779,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12631,7 +12792,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -12650,7 +12811,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12662,7 +12823,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12675,7 +12836,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -12693,7 +12854,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12705,7 +12866,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12718,7 +12879,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 type ListTokensReply struct {
@@ -12730,7 +12891,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12742,7 +12903,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12755,7 +12916,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -12780,7 +12941,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12792,7 +12953,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12805,7 +12966,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ListedToken) GetId() string {
@@ -12862,7 +13023,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12874,7 +13035,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12887,7 +13048,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -12930,7 +13091,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12942,7 +13103,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12955,7 +13116,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -12992,7 +13153,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13004,7 +13165,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13017,7 +13178,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -13058,7 +13219,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13070,7 +13231,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13083,7 +13244,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -13111,7 +13272,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13123,7 +13284,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13136,7 +13297,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -13162,7 +13323,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13174,7 +13335,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13187,7 +13348,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -13206,7 +13367,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13218,7 +13379,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13231,7 +13392,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -13251,7 +13412,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13263,7 +13424,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13276,7 +13437,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -13299,7 +13460,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13311,7 +13472,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13324,7 +13485,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -13358,7 +13519,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13370,7 +13531,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13383,7 +13544,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -13409,7 +13570,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13421,7 +13582,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13434,7 +13595,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -13454,7 +13615,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13466,7 +13627,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13479,7 +13640,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -13504,7 +13665,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13516,7 +13677,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13529,7 +13690,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -13543,7 +13704,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13555,7 +13716,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13568,7 +13729,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -13595,7 +13756,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13607,7 +13768,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13620,7 +13781,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -13647,7 +13808,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13659,7 +13820,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13672,7 +13833,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -13702,7 +13863,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13714,7 +13875,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13727,7 +13888,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -13770,7 +13931,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13782,7 +13943,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13795,7 +13956,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -13823,7 +13984,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13835,7 +13996,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13848,7 +14009,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -13874,7 +14035,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13886,7 +14047,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13899,7 +14060,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -13921,7 +14082,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13933,7 +14094,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13946,7 +14107,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -13990,7 +14151,7 @@ type RefillRoom struct {
 
 func (x *RefillRoom) Reset() {
 	*x = RefillRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14002,7 +14163,7 @@ func (x *RefillRoom) String() string {
 func (*RefillRoom) ProtoMessage() {}
 
 func (x *RefillRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14015,7 +14176,7 @@ func (x *RefillRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRoom.ProtoReflect.Descriptor instead.
 func (*RefillRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *RefillRoom) GetNeeded() uint64 {
@@ -14060,7 +14221,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14072,7 +14233,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14085,7 +14246,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -14133,7 +14294,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14145,7 +14306,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14158,7 +14319,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -14188,7 +14349,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14200,7 +14361,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14213,7 +14374,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -14245,7 +14406,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14257,7 +14418,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14270,7 +14431,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
 }
 
 type ScrubRequest struct {
@@ -14281,7 +14442,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14293,7 +14454,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14306,7 +14467,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -14325,7 +14486,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14337,7 +14498,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14350,7 +14511,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -14416,7 +14577,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14428,7 +14589,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14441,7 +14602,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -14483,7 +14644,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14495,7 +14656,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14508,7 +14669,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -14545,7 +14706,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14557,7 +14718,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14570,7 +14731,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -14605,7 +14766,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14617,7 +14778,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14630,7 +14791,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -14668,7 +14829,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14680,7 +14841,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14693,7 +14854,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -14746,7 +14907,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[200]
+	mi := &file_pkg_wire_control_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14758,7 +14919,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[200]
+	mi := &file_pkg_wire_control_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14771,7 +14932,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{202}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -14789,7 +14950,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[201]
+	mi := &file_pkg_wire_control_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14801,7 +14962,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[201]
+	mi := &file_pkg_wire_control_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14814,7 +14975,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{201}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -15004,12 +15165,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vcompression\x18\x19 \x01(\bR\vcompression\x12\x1b\n" +
 	"\tended_sid\x18\x1a \x01(\fR\bendedSid\x124\n" +
 	"\x0edoubtful_locks\x18\x1b \x03(\v2\r.lcfs.v1.LockR\rdoubtfulLocks\x12#\n" +
-	"\rbrief_flushes\x18\x1c \x01(\bR\fbriefFlushes\"o\n" +
+	"\rbrief_flushes\x18\x1c \x01(\bR\fbriefFlushes\"\xb8\x01\n" +
 	"\vLogPosition\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05proof\x18\x04 \x01(\fR\x05proof\"\x9c\x03\n" +
+	"\x05proof\x18\x04 \x01(\fR\x05proof\x12\x1c\n" +
+	"\tsucceeded\x18\x05 \x01(\x03R\tsucceeded\x12)\n" +
+	"\x10succession_proof\x18\x06 \x01(\fR\x0fsuccessionProof\"\x9c\x03\n" +
 	"\aWelcome\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x18\n" +
@@ -15729,7 +15892,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06copies\x18\a \x01(\rR\x06copies\"F\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
 	"\bsearches\x18\x01 \x01(\bR\bsearches\x12\x14\n" +
-	"\x05hints\x18\x02 \x03(\tR\x05hints\"\x87\x04\n" +
+	"\x05hints\x18\x02 \x03(\tR\x05hints\"\xf2\x04\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -15746,17 +15909,30 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\town_bytes\x18\x13 \x01(\x04R\bownBytes\x12(\n" +
 	"\x10state_file_bytes\x18\x14 \x01(\x04R\x0estateFileBytes\x12\x10\n" +
 	"\x03now\x18\x15 \x01(\x03R\x03now\x12!\n" +
-	"\fcannot_start\x18\x16 \x01(\tR\vcannotStart\x12\x14\n" +
+	"\fcannot_start\x18\x16 \x01(\tR\vcannotStart\x12\x18\n" +
+	"\astandby\x18\x1a \x01(\bR\astandby\x12\x1f\n" +
+	"\vcannot_lead\x18\x1b \x01(\bR\n" +
+	"cannotLead\x12\x12\n" +
+	"\x04zone\x18\x1c \x01(\tR\x04zone\x12\x14\n" +
 	"\x05hints\x18\x17 \x03(\tR\x05hints\x12\x18\n" +
 	"\aprocess\x18\x18 \x01(\x06R\aprocess\x12 \n" +
-	"\vincarnation\x18\x19 \x01(\rR\vincarnation\"\xa6\x01\n" +
+	"\vincarnation\x18\x19 \x01(\rR\vincarnation\x12\x1a\n" +
+	"\brestored\x18\x1d \x01(\x03R\brestored\"$\n" +
+	"\x0eLineageRequest\x12\x12\n" +
+	"\x04addr\x18\x01 \x01(\tR\x04addr\"p\n" +
+	"\fLineageReply\x12\x1a\n" +
+	"\brestored\x18\x01 \x01(\x03R\brestored\x12\x1c\n" +
+	"\tsucceeded\x18\x02 \x01(\x03R\tsucceeded\x12&\n" +
+	"\x0fworks_with_addr\x18\x03 \x01(\bR\rworksWithAddr\"\xd4\x01\n" +
 	"\x13FindOriginalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\x06R\aprocess\x12\x12\n" +
 	"\x04addr\x18\x03 \x01(\tR\x04addr\x12\x12\n" +
 	"\x04host\x18\x04 \x01(\tR\x04host\x12 \n" +
 	"\vincarnation\x18\x05 \x01(\rR\vincarnation\x12\x1b\n" +
-	"\tpassed_on\x18\x06 \x01(\bR\bpassedOn\"U\n" +
+	"\tpassed_on\x18\x06 \x01(\bR\bpassedOn\x12\x1f\n" +
+	"\brestored\x18\a \x01(\x03H\x00R\brestored\x88\x01\x01B\v\n" +
+	"\t_restored\"U\n" +
 	"\x11FindOriginalReply\x12\x12\n" +
 	"\x04addr\x18\x01 \x01(\tR\x04addr\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
@@ -16016,7 +16192,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aSession\x12(\n" +
 	"\x06Stream\x12\v.lcfs.v1.Up\x1a\r.lcfs.v1.Down(\x010\x0128\n" +
 	"\aControl\x12-\n" +
-	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xd0\x15\n" +
+	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\x8e\x16\n" +
 	"\x05Admin\x126\n" +
 	"\x06Status\x12\x16.lcfs.v1.StatusRequest\x1a\x14.lcfs.v1.StatusReply\x12E\n" +
 	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12H\n" +
@@ -16058,7 +16234,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tDashboard\x12\x19.lcfs.v1.DashboardRequest\x1a\x17.lcfs.v1.DashboardReply\x12K\n" +
 	"\rRecordOffsite\x12\x1d.lcfs.v1.RecordOffsiteRequest\x1a\x1b.lcfs.v1.RecordOffsiteReply\x12E\n" +
 	"\vUnderstands\x12\x1b.lcfs.v1.UnderstandsRequest\x1a\x19.lcfs.v1.UnderstandsReply\x12H\n" +
-	"\fFindOriginal\x12\x1c.lcfs.v1.FindOriginalRequest\x1a\x1a.lcfs.v1.FindOriginalReply\x126\n" +
+	"\fFindOriginal\x12\x1c.lcfs.v1.FindOriginalRequest\x1a\x1a.lcfs.v1.FindOriginalReply\x12<\n" +
+	"\n" +
+	"GetLineage\x12\x17.lcfs.v1.LineageRequest\x1a\x15.lcfs.v1.LineageReply\x126\n" +
 	"\x06Events\x12\x16.lcfs.v1.EventsRequest\x1a\x14.lcfs.v1.EventsReply\x12?\n" +
 	"\tShareNote\x12\x19.lcfs.v1.ShareNoteRequest\x1a\x17.lcfs.v1.ShareNoteReplyB\x0fZ\rlcfs/pkg/wireb\x06proto3"
 
@@ -16075,7 +16253,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 209)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 211)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -16213,80 +16391,82 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*RecordOffsiteReply)(nil),       // 133: lcfs.v1.RecordOffsiteReply
 	(*UnderstandsRequest)(nil),       // 134: lcfs.v1.UnderstandsRequest
 	(*UnderstandsReply)(nil),         // 135: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 136: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 137: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 138: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 139: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 140: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 141: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 142: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 143: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 144: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 145: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 146: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 147: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 148: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 149: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 150: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 151: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 152: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 153: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 154: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 155: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 156: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 157: lcfs.v1.SetVolumeReply
-	(*SuspendVolumeRequest)(nil),     // 158: lcfs.v1.SuspendVolumeRequest
-	(*SuspendVolumeReply)(nil),       // 159: lcfs.v1.SuspendVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 160: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 161: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 162: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 163: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 164: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 165: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 166: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 167: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 168: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 169: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 170: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 171: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 172: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 173: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 174: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 175: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 176: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 177: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 178: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 179: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 180: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 181: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 182: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 183: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 184: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 185: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 186: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 187: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 188: lcfs.v1.LostChunksReply
-	(*RefillRoom)(nil),               // 189: lcfs.v1.RefillRoom
-	(*LostChunk)(nil),                // 190: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 191: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 192: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 193: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 194: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 195: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 196: lcfs.v1.Tally
-	(*Operations)(nil),               // 197: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 198: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 199: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 200: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 201: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 202: lcfs.v1.DashboardReply
-	nil,                              // 203: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 204: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 205: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 206: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 207: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 208: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 209: lcfs.v1.SetReply.ValuesEntry
+	(*LineageRequest)(nil),           // 136: lcfs.v1.LineageRequest
+	(*LineageReply)(nil),             // 137: lcfs.v1.LineageReply
+	(*FindOriginalRequest)(nil),      // 138: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 139: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 140: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 141: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 142: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 143: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 144: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 145: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 146: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 147: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 148: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 149: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 150: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 151: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 152: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 153: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 154: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 155: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 156: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 157: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 158: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 159: lcfs.v1.SetVolumeReply
+	(*SuspendVolumeRequest)(nil),     // 160: lcfs.v1.SuspendVolumeRequest
+	(*SuspendVolumeReply)(nil),       // 161: lcfs.v1.SuspendVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 162: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 163: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 164: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 165: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 166: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 167: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 168: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 169: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 170: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 171: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 172: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 173: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 174: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 175: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 176: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 177: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 178: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 179: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 180: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 181: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 182: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 183: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 184: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 185: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 186: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 187: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 188: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 189: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 190: lcfs.v1.LostChunksReply
+	(*RefillRoom)(nil),               // 191: lcfs.v1.RefillRoom
+	(*LostChunk)(nil),                // 192: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 193: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 194: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 195: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 196: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 197: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 198: lcfs.v1.Tally
+	(*Operations)(nil),               // 199: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 200: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 201: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 202: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 203: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 204: lcfs.v1.DashboardReply
+	nil,                              // 205: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 206: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 207: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 208: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 209: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 210: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 211: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -16352,7 +16532,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	11,  // 60: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
 	92,  // 61: lcfs.v1.Hello.doubtful_locks:type_name -> lcfs.v1.Lock
 	95,  // 62: lcfs.v1.Welcome.regained:type_name -> lcfs.v1.LockLease
-	196, // 63: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	198, // 63: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	15,  // 64: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	14,  // 65: lcfs.v1.KeepAlive.stopped:type_name -> lcfs.v1.Program
 	19,  // 66: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
@@ -16385,7 +16565,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	56,  // 93: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
 	64,  // 94: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
 	68,  // 95: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	203, // 96: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	205, // 96: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
 	67,  // 97: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
 	69,  // 98: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
 	74,  // 99: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
@@ -16430,12 +16610,12 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	119, // 138: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
 	119, // 139: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
 	121, // 140: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	204, // 141: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	206, // 141: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
 	79,  // 142: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	205, // 143: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	206, // 144: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	207, // 143: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	208, // 144: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
 	82,  // 145: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	207, // 146: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	209, // 146: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
 	130, // 147: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
 	131, // 148: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
 	131, // 149: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
@@ -16446,110 +16626,112 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	85,  // 154: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
 	36,  // 155: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
 	36,  // 156: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	162, // 157: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	167, // 158: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	170, // 159: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	170, // 160: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	208, // 161: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	209, // 162: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	190, // 163: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	189, // 164: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
+	164, // 157: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	169, // 158: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	172, // 159: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	172, // 160: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	210, // 161: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	211, // 162: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	192, // 163: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	191, // 164: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
 	25,  // 165: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
 	85,  // 166: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	197, // 167: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	200, // 168: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	199, // 167: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	202, // 168: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
 	1,   // 169: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
 	2,   // 170: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
 	6,   // 171: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
 	8,   // 172: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
 	96,  // 173: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	150, // 174: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	152, // 175: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	163, // 176: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	163, // 177: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	165, // 178: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	154, // 179: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	156, // 180: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	158, // 181: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
-	160, // 182: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	168, // 183: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	168, // 184: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	168, // 185: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	171, // 186: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	138, // 187: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	140, // 188: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	142, // 189: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	144, // 190: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	146, // 191: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	148, // 192: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	173, // 193: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	175, // 194: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	177, // 195: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	179, // 196: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	181, // 197: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	183, // 198: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	194, // 199: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	187, // 200: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	191, // 201: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	191, // 202: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	185, // 203: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	152, // 174: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	154, // 175: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	165, // 176: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	165, // 177: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	167, // 178: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	156, // 179: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	158, // 180: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	160, // 181: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
+	162, // 182: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	170, // 183: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	170, // 184: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	170, // 185: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	173, // 186: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	140, // 187: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	142, // 188: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	144, // 189: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	146, // 190: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	148, // 191: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	150, // 192: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	175, // 193: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	177, // 194: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	179, // 195: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	181, // 196: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	183, // 197: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	185, // 198: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	196, // 199: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	189, // 200: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	193, // 201: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	193, // 202: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	187, // 203: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
 	120, // 204: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
 	123, // 205: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
 	125, // 206: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
 	127, // 207: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	201, // 208: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	203, // 208: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
 	129, // 209: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
 	134, // 210: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	136, // 211: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	198, // 212: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	117, // 213: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
-	5,   // 214: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 215: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 216: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 217: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	107, // 218: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	151, // 219: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	153, // 220: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	164, // 221: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	164, // 222: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	166, // 223: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	155, // 224: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	157, // 225: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	159, // 226: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
-	161, // 227: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	169, // 228: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	169, // 229: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	169, // 230: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	172, // 231: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	139, // 232: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	141, // 233: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	143, // 234: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	145, // 235: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	147, // 236: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	149, // 237: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	174, // 238: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	176, // 239: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	178, // 240: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	180, // 241: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	182, // 242: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	184, // 243: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	195, // 244: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	188, // 245: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	192, // 246: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	193, // 247: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	186, // 248: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	122, // 249: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	124, // 250: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	126, // 251: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	128, // 252: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	202, // 253: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	133, // 254: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	135, // 255: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	137, // 256: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	199, // 257: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	118, // 258: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
-	214, // [214:259] is the sub-list for method output_type
-	169, // [169:214] is the sub-list for method input_type
+	138, // 211: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	136, // 212: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
+	200, // 213: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	117, // 214: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
+	5,   // 215: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 216: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 217: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 218: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	107, // 219: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	153, // 220: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	155, // 221: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	166, // 222: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	166, // 223: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	168, // 224: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	157, // 225: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	159, // 226: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	161, // 227: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
+	163, // 228: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	171, // 229: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	171, // 230: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	171, // 231: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	174, // 232: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	141, // 233: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	143, // 234: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	145, // 235: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	147, // 236: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	149, // 237: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	151, // 238: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	176, // 239: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	178, // 240: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	180, // 241: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	182, // 242: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	184, // 243: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	186, // 244: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	197, // 245: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	190, // 246: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	194, // 247: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	195, // 248: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	188, // 249: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	122, // 250: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	124, // 251: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	126, // 252: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	128, // 253: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	204, // 254: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	133, // 255: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	135, // 256: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	139, // 257: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	137, // 258: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
+	201, // 259: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	118, // 260: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
+	215, // [215:261] is the sub-list for method output_type
+	169, // [169:215] is the sub-list for method input_type
 	169, // [169:169] is the sub-list for extension type_name
 	169, // [169:169] is the sub-list for extension extendee
 	0,   // [0:169] is the sub-list for field type_name
@@ -16662,15 +16844,16 @@ func file_pkg_wire_control_proto_init() {
 	file_pkg_wire_control_proto_msgTypes[120].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[121].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[122].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[149].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[155].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[137].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[151].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[157].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   209,
+			NumMessages:   211,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -443,6 +443,7 @@ const (
 	Admin_RecordOffsite_FullMethodName     = "/lcfs.v1.Admin/RecordOffsite"
 	Admin_Understands_FullMethodName       = "/lcfs.v1.Admin/Understands"
 	Admin_FindOriginal_FullMethodName      = "/lcfs.v1.Admin/FindOriginal"
+	Admin_GetLineage_FullMethodName        = "/lcfs.v1.Admin/GetLineage"
 	Admin_Events_FullMethodName            = "/lcfs.v1.Admin/Events"
 	Admin_ShareNote_FullMethodName         = "/lcfs.v1.Admin/ShareNote"
 )
@@ -497,6 +498,7 @@ type AdminClient interface {
 	RecordOffsite(ctx context.Context, in *RecordOffsiteRequest, opts ...grpc.CallOption) (*RecordOffsiteReply, error)
 	Understands(ctx context.Context, in *UnderstandsRequest, opts ...grpc.CallOption) (*UnderstandsReply, error)
 	FindOriginal(ctx context.Context, in *FindOriginalRequest, opts ...grpc.CallOption) (*FindOriginalReply, error)
+	GetLineage(ctx context.Context, in *LineageRequest, opts ...grpc.CallOption) (*LineageReply, error)
 	Events(ctx context.Context, in *EventsRequest, opts ...grpc.CallOption) (*EventsReply, error)
 	ShareNote(ctx context.Context, in *ShareNoteRequest, opts ...grpc.CallOption) (*ShareNoteReply, error)
 }
@@ -961,6 +963,16 @@ func (c *adminClient) FindOriginal(ctx context.Context, in *FindOriginalRequest,
 	return out, nil
 }
 
+func (c *adminClient) GetLineage(ctx context.Context, in *LineageRequest, opts ...grpc.CallOption) (*LineageReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LineageReply)
+	err := c.cc.Invoke(ctx, Admin_GetLineage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) Events(ctx context.Context, in *EventsRequest, opts ...grpc.CallOption) (*EventsReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EventsReply)
@@ -1031,6 +1043,7 @@ type AdminServer interface {
 	RecordOffsite(context.Context, *RecordOffsiteRequest) (*RecordOffsiteReply, error)
 	Understands(context.Context, *UnderstandsRequest) (*UnderstandsReply, error)
 	FindOriginal(context.Context, *FindOriginalRequest) (*FindOriginalReply, error)
+	GetLineage(context.Context, *LineageRequest) (*LineageReply, error)
 	Events(context.Context, *EventsRequest) (*EventsReply, error)
 	ShareNote(context.Context, *ShareNoteRequest) (*ShareNoteReply, error)
 	mustEmbedUnimplementedAdminServer()
@@ -1156,6 +1169,9 @@ func (UnimplementedAdminServer) Understands(context.Context, *UnderstandsRequest
 }
 func (UnimplementedAdminServer) FindOriginal(context.Context, *FindOriginalRequest) (*FindOriginalReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindOriginal not implemented")
+}
+func (UnimplementedAdminServer) GetLineage(context.Context, *LineageRequest) (*LineageReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetLineage not implemented")
 }
 func (UnimplementedAdminServer) Events(context.Context, *EventsRequest) (*EventsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Events not implemented")
@@ -1812,6 +1828,24 @@ func _Admin_FindOriginal_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_GetLineage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LineageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).GetLineage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_GetLineage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).GetLineage(ctx, req.(*LineageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_Events_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(EventsRequest)
 	if err := dec(in); err != nil {
@@ -1974,6 +2008,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FindOriginal",
 			Handler:    _Admin_FindOriginal_Handler,
+		},
+		{
+			MethodName: "GetLineage",
+			Handler:    _Admin_GetLineage_Handler,
 		},
 		{
 			MethodName: "Events",

@@ -103,6 +103,7 @@ func TestThreeCommands(t *testing.T) {
 
 	checkRefusals(t, d, token)
 	d.WriteFile(t, "/root/token", []byte(token+"\r\n"))
+	failsWith(t, d, "lcfs cluster join --standby <token", "three masters already")
 	d.Run(t, `chmod 600 token; lcfs cluster join --token-file token --disk /srv/new/lcfs --zone cellar
 test -s /srv/new/lcfs/VERSION; test ! -e /var/lib/lcfs/master; systemctl is-enabled lcfs-chunkserver
 lcfs status --json | grep '"zone": *"cellar"'`)

@@ -75,6 +75,9 @@ func (p *Position) noteCopy(r *Replica) {
 	p.active.Store(true)
 }
 
+// SavePosition writes the newest position now.
+func (s *Store) SavePosition() { s.Position.save(s) }
+
 func (p *Position) save(s *Store) {
 	p.saving.Lock()
 	defer p.saving.Unlock()

@@ -95,10 +95,13 @@ func (g *Gate) newAdmissionCheck(cert *x509.Certificate, check func() error) fun
 	}
 }
 
-// InterceptCall is a gRPC interceptor that refuses calls of former members.
-func (g *Gate) InterceptCall(ctx context.Context, q any, _ *grpc.UnaryServerInfo,
+// InterceptCall is a gRPC interceptor that refuses calls of former members. A former master may
+// still ask for the lineage, as it learns in no other way that a restore has replaced it.
+func (g *Gate) InterceptCall(ctx context.Context, q any, info *grpc.UnaryServerInfo,
 	answer grpc.UnaryHandler) (any, error) {
-	if role, id, err := wire.Peer(ctx); err == nil {
+	role, id, err := wire.Peer(ctx)
+	isOpenToFormer := role == lcfs.RoleMaster && info.FullMethod == wire.Admin_GetLineage_FullMethodName
+	if err == nil && !isOpenToFormer {
 		admitted := g.newAdmissionCheck(wire.PeerCertificate(ctx), func() error { return g.CheckMember(role, id) })
 		if err := admitted(); err != nil {
 			return nil, wire.ToStatus(err)

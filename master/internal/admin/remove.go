@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"lcfs/internal/units"
 	"lcfs/master/internal/access"
@@ -18,6 +19,7 @@ import (
 //
 // Kinds: NotFound, also if the server has left before; Invalid if the server is the leader, if too
 // few masters would stay, or if force is false and the other live servers cannot give a chunk.
+// Busy: as that last case, but a new leader may yet learn that they can.
 func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wire.RemoveReply, error) {
 	const op = "remove"
 	row, _ := l.Self.Server(id)
@@ -35,11 +37,24 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 		}
 	}
 	n := l.countReplicas(id)
-	if err := n.refuseLoss(id); err != nil && !force {
+	if err := n.refuseLoss(id, l.chooseKindOfLoss()); err != nil && !force {
 		return nil, err
 	}
 	reply := &wire.RemoveReply{Role: uint32(row.Role), Chunks: n.all, Lost: n.lost + n.away}
 	return reply, l.removeServer(ctx, id, false)
+}
+
+// chooseKindOfLoss returns Busy while a new leader waits for chunkservers, and Invalid afterwards.
+// A restored master also repairs the chunks that were open in this time.
+func (l *Leader) chooseKindOfLoss() lcfs.Kind {
+	known := l.Servers.ListServers()
+	missesServer := slices.ContainsFunc(l.Self.Servers(), func(s state.Server) bool {
+		return s.Role == lcfs.RoleChunkserver && s.State != state.ServerLeft && !known[s.ID].Attached
+	})
+	if missesServer && l.Term.Now().Sub(l.Term.Began) < time.Minute {
+		return lcfs.Busy
+	}
+	return lcfs.Invalid
 }
 
 // shutOutKeylessClient shuts out the client that has joined together with a server, unless a member
@@ -79,8 +94,8 @@ type replicaCount struct {
 	coded    bool   // some lost chunks have shards
 }
 
-// refuseLoss returns an error of kind Invalid if chunks may be lost with the server.
-func (n replicaCount) refuseLoss(id lcfs.ServerID) error {
+// refuseLoss returns an error of the given kind if chunks may be lost with the server.
+func (n replicaCount) refuseLoss(id lcfs.ServerID, kind lcfs.Kind) error {
 	const op = "remove"
 	switch {
 	case n.lost > 0:
@@ -91,13 +106,13 @@ func (n replicaCount) refuseLoss(id lcfs.ServerID) error {
 		if n.stranded > 0 {
 			why += fmt.Sprintf(", and %d more would depend on dead chunkservers", n.stranded)
 		}
-		return lcfs.Errorf(op, lcfs.Invalid, why, id, units.Count(n.lost, "chunk")).
+		return lcfs.Errorf(op, kind, why, id, units.Count(n.lost, "chunk")).
 			WithRemedy("bring it back and drain it, or lose their files with --force")
 	case n.away > 0:
-		return lcfs.Errorf(op, lcfs.Invalid, "a disk that %s has lost may have the only replica of %s", id,
+		return lcfs.Errorf(op, kind, "a disk that %s has lost may have the only replica of %s", id,
 			units.Count(n.away, "chunk")).WithRemedy("start it with that disk, or lose their files with --force")
 	case n.stranded > 0:
-		return lcfs.Errorf(op, lcfs.Invalid, "without %s, %s would depend on dead chunkservers", id,
+		return lcfs.Errorf(op, kind, "without %s, %s would depend on dead chunkservers", id,
 			units.Count(n.stranded, "chunk")).
 			WithRemedy("start those first; if %s is stolen or gone for good, add --force, and the files "+
 				"can be read again once those run", id)
@@ -109,8 +124,9 @@ func (n replicaCount) refuseLoss(id lcfs.ServerID) error {
 func (l *Leader) countReplicas(id lcfs.ServerID) (n replicaCount) {
 	// The state may still list replicas on servers that have left.
 	left, dead := map[lcfs.ServerID]bool{}, map[lcfs.ServerID]bool{}
+	known := l.Servers.ListServers() // after a restore, the state calls burnt servers alive
 	for _, s := range l.Self.Servers() {
-		left[s.ID], dead[s.ID] = s.State == state.ServerLeft, s.State == state.ServerDead
+		left[s.ID], dead[s.ID] = s.State == state.ServerLeft, s.State == state.ServerDead || !known[s.ID].Attached
 	}
 	with := func(r *state.Replica) bool { return r.Has() && !left[r.Server] }
 	without := func(r *state.Replica) bool { return with(r) && r.Server != id }

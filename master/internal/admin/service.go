@@ -130,6 +130,11 @@ func (s *Service) FindOriginal(ctx context.Context, q *wire.FindOriginalRequest)
 	return s.Self.FindOriginal(ctx, q), nil
 }
 
+// GetLineage tells a master which restores have led to this one.
+func (s *Service) GetLineage(_ context.Context, q *wire.LineageRequest) (*wire.LineageReply, error) {
+	return s.Self.AnswerLineage(q), nil
+}
+
 // Dashboard returns links to this master's dashboard.
 func (s *Service) Dashboard(context.Context, *wire.DashboardRequest) (*wire.DashboardReply, error) {
 	r, err := s.Web.DashboardLinks()

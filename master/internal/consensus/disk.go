@@ -22,7 +22,6 @@ func (n *Node) watchDisk() {
 	tick := time.NewTicker(n.cfg.DiskPatience / 10)
 	defer tick.Stop()
 	hangs := false
-	var ceded time.Time
 	for {
 		select {
 		case <-n.ctx.Done():
@@ -37,13 +36,20 @@ func (n *Node) watchDisk() {
 		case !hangs && before:
 			n.cfg.Log.Warn("the disk of the masters' log answers again", "dir", n.cfg.Dir)
 		}
-		if !hangs || n.raft.State() != raft.Leader || n.isOnlyVoter() ||
-			!ceded.IsZero() && time.Since(ceded) < cedeEvery {
+		canCede := hangs && n.raft.State() == raft.Leader && !n.isOnlyVoter()
+		if !canCede || n.HasLatelyCeded() {
 			continue
 		}
-		ceded = time.Now()
+		n.cededAt.Store(new(time.Now()))
 		n.ceded.Store(n.raft.CurrentTerm())
 		n.cfg.Log.Warn("another master should lead", "term", n.ceded.Load())
 		n.signalLeadChange()
 	}
+}
+
+// HasLatelyCeded reports whether this node's disk has cost it the lead so recently that the node
+// would not give up the lead again.
+func (n *Node) HasLatelyCeded() bool {
+	at := n.cededAt.Load()
+	return at != nil && time.Since(*at) < cedeEvery
 }

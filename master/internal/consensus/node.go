@@ -37,6 +37,7 @@ type Node struct {
 	missed atomic.Int32 // rounds since a majority could connect to this node; see watchReach
 	// the newest term in which this node has given up the lead because its disk did not answer
 	ceded   atomic.Uint64
+	cededAt atomic.Pointer[time.Time] // nil: never
 	changes chan struct{}
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -178,7 +179,8 @@ func (n *Node) start() error {
 	log := newLogger(n.cfg.Log)
 	n.rejoin = newRejoin(n)
 	n.transport = &transport{streams: n.streams, rejected: map[raft.ServerID]bool{},
-		answered: map[lcfs.ServerID]time.Time{}, rejoin: n.rejoin, admitted: make(chan raft.RPC)}
+		answered: map[lcfs.ServerID]time.Time{}, led: map[lcfs.ServerID]time.Time{},
+		rejoin: n.rejoin, admitted: make(chan raft.RPC)}
 	n.transport.votes = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: dialOnly{n.streams}, MaxPool: 0, Timeout: 10 * time.Second, Logger: log,
 	})
@@ -190,7 +192,7 @@ func (n *Node) start() error {
 	c.Logger = log
 	c.HeartbeatTimeout, c.LeaderLeaseTimeout = heartbeat, heartbeat
 	c.ElectionTimeout = heartbeat * 3 / 2 // disks have to sync the votes
-	c.MaxAppendEntries = 128              // raft allocates for this many entries with each commit
+	c.MaxAppendEntries = raftBatch        // raft allocates for this many entries with each commit
 	c.BatchApplyCh = true
 	c.NoSnapshotRestoreOnStart = true
 	c.NoLegacyTelemetry = true

@@ -69,10 +69,7 @@ func (n *Node) watchReach() {
 func (n *Node) transferLead(heir string) bool {
 	for range transferTries {
 		term := n.leadingTerm()
-		n.cfg.Log.Warn("another master should lead", "server", heir)
-		if err := n.callRaft("step down", func() error {
-			return n.raft.LeadershipTransferToServer(raft.ServerID(heir), raft.ServerAddress(heir)).Error()
-		}); err != nil {
+		if err := n.HandLeadTo(heir); err != nil {
 			n.cfg.Log.Info("it did not take the lead over", "server", heir, "err", err)
 			term = 0
 		}
@@ -85,6 +82,15 @@ func (n *Node) transferLead(heir string) bool {
 		}
 	}
 	return false
+}
+
+// HandLeadTo has the voter with this raft name stand for election. The node takes no commands
+// meanwhile. After nil, the voter may still lose that election.
+func (n *Node) HandLeadTo(heir string) error {
+	n.cfg.Log.Warn("another master should lead", "server", heir)
+	return n.callRaft("step down", func() error {
+		return n.raft.LeadershipTransferToServer(raft.ServerID(heir), raft.ServerAddress(heir)).Error()
+	})
 }
 
 // pollUntil reports whether done returns true within a limit, and before ctx ends.

@@ -23,6 +23,7 @@ type awaitedPeers struct {
 	mu      sync.Mutex
 	term    uint64
 	entries map[lcfs.ServerID]awaitedEntry
+	stored  map[lcfs.ServerID]uint64 // the index that each peer has last confirmed
 }
 
 type awaitedEntry struct {
@@ -40,7 +41,7 @@ func (a *awaitedPeers) noteAttempt(peer raft.ServerID, term, index uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if term > a.term {
-		a.term, a.entries = term, map[lcfs.ServerID]awaitedEntry{}
+		a.term, a.entries, a.stored = term, map[lcfs.ServerID]awaitedEntry{}, map[lcfs.ServerID]uint64{}
 	}
 	if id := nameOfPeer(peer); term == a.term && a.entries[id].index == 0 {
 		a.entries[id] = awaitedEntry{index, time.Now()}
@@ -51,7 +52,9 @@ func (a *awaitedPeers) noteAttempt(peer raft.ServerID, term, index uint64) {
 func (a *awaitedPeers) noteStored(peer raft.ServerID, index uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if id := nameOfPeer(peer); index >= a.entries[id].index {
+	id := nameOfPeer(peer)
+	a.stored[id] = index
+	if index >= a.entries[id].index {
 		delete(a.entries, id)
 	}
 }
@@ -81,6 +84,33 @@ func (n *Node) IsStalled(id lcfs.ServerID) bool {
 	defer a.mu.Unlock()
 	e, isAwaited := a.entries[id]
 	return isAwaited && a.term == term && time.Since(e.since) > stalledAfter
+}
+
+// ReadFirstLacking returns the oldest applied command in this leader's log that another master has
+// not confirmed, or nil. isKnown is false until that master has confirmed an entry in this term.
+func (n *Node) ReadFirstLacking(id lcfs.ServerID) (command []byte, isKnown bool) {
+	term, a := n.leadingTerm(), &n.transport.awaited
+	a.mu.Lock()
+	stored, hasStored := a.stored[id]
+	isKnown = hasStored && a.term == term
+	a.mu.Unlock()
+	if !isKnown {
+		return nil, false
+	}
+	first, _ := n.log.Bounds()
+	for index := max(stored+1, first); command == nil && index <= n.AppliedIndex(); index++ {
+		command, _ = n.ReadCommand(index)
+	}
+	isTrimmed := stored+1 < first
+	return command, command != nil || !isTrimmed
+}
+
+// HasLatelyMet is HasHeard, but also covers a leader that raft has given up since.
+func (n *Node) HasLatelyMet(id lcfs.ServerID) bool {
+	n.transport.mu.Lock()
+	led := n.transport.led[id]
+	n.transport.mu.Unlock()
+	return time.Since(led) < heardWithin || n.HasHeard(id)
 }
 
 // HasHeard reports whether heartbeats have lately passed between this node and another master.

@@ -17,6 +17,10 @@ import (
 // entries, and many large ones would take longer than a heartbeat.
 const maxAppend = 2 << 20
 
+// Raft puts at most raftBatch entries into a message, and sends one message in a round trip. A far
+// master would fall behind at that rate, so the transport fills a message up to catchUpBatch.
+const raftBatch, catchUpBatch = 128, 4096
+
 // transport wraps raft's own transport and sends smaller messages. It always sends at least one
 // entry if there is any: a raft follower takes the entry after the last common one as the signal to
 // drop its own later entries.
@@ -34,6 +38,7 @@ type transport struct {
 	term     uint64                      // of acked; guarded by mu
 	acked    map[string]logstore.EntryID // the newest entry that each peer has acknowledged; guarded by mu
 	answered map[lcfs.ServerID]time.Time // when each peer last answered a heartbeat; guarded by mu
+	led      map[lcfs.ServerID]time.Time // when each peer last sent one; guarded by mu
 }
 
 // Close implements raft.WithClose.
@@ -45,6 +50,7 @@ func (t *transport) Consumer() <-chan raft.RPC { return t.admitted }
 // SetHeartbeatHandler implements raft.Transport.
 func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		t.noteHeartbeat(rpc.Command.(*raft.AppendEntriesRequest))
 		select {
 		case <-t.rejoin.follows:
 			t.deliverUnlessRefused(rpc, f)
@@ -133,7 +139,7 @@ func (t *transport) isSilencedIn(term uint64) bool {
 	return term <= n.ceded.Load() || n.gate.isClosed() || n.Standing() == Parted
 }
 
-// AppendEntries shortens args in place, so raft sees how far it has got. While raft goes back entry
+// AppendEntries changes args in place, so raft sees how far it has got. While raft goes back entry
 // by entry to where two logs diverge, AppendEntries sends one entry at a time. It caps the commit
 // index at the last entry that args compares or carries: a raft follower takes all its entries up
 // to that index as committed, even a tail of its own.
@@ -162,6 +168,9 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 			break
 		}
 	}
+	if len(args.Entries) == raftBatch {
+		t.addCommittedEntries(args, room)
+	}
 	last := args.Entries[len(args.Entries)-1]
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, last.Index)
 	t.awaited.noteAttempt(id, args.Term, last.Index)
@@ -180,6 +189,27 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 		t.acked[string(id)] = logstore.Newest(t.acked[string(id)], logstore.EntryID{Term: last.Term, Index: last.Index})
 	}
 	return err
+}
+
+// addCommittedEntries adds the next entries to a full message, up to room bytes. It takes only
+// committed entries, and only within the message's term. These follow one another in every log,
+// even if this node has lost the lead meanwhile.
+func (t *transport) addCommittedEntries(args *raft.AppendEntriesRequest, room int) {
+	last := args.Entries[len(args.Entries)-1]
+	for last.Term == args.Term && last.Index < args.LeaderCommitIndex && len(args.Entries) < catchUpBatch {
+		next := new(raft.Log)
+		err := t.rejoin.n.log.GetLog(last.Index+1, next) // raft meets an error with its next message
+		if room -= len(next.Data); err != nil || next.Term != args.Term || room < 0 {
+			return
+		}
+		args.Entries, last = append(args.Entries, next), next
+	}
+}
+
+func (t *transport) noteHeartbeat(m *raft.AppendEntriesRequest) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.led[nameOfPeer(raft.ServerID(m.ID))] = time.Now()
 }
 
 func (t *transport) noteHeartbeatAnswer(peer raft.ServerID) {

@@ -21,11 +21,12 @@ import (
 
 // Names in the data directory that other packages use.
 const (
-	GenesisFile = "genesis"
-	LogDir      = "log"
-	StateFile   = "state.db"
-	PageFile    = "page.pem"
-	BackupDir   = "backups"
+	GenesisFile  = "genesis"
+	LogDir       = "log"
+	StateFile    = "state.db"
+	PageFile     = "page.pem"
+	BackupDir    = "backups"
+	ReplacedFile = "replaced"
 )
 
 const (

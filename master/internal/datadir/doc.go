@@ -12,6 +12,7 @@
 //	backups/         package backups
 //	parted-….backup  changes that this master had and the others lacked (master/diverged.go)
 //	forget           marks the log and the state for removal, as the others have another state
+//	replaced         names the successor, and keeps this master from serving (master/successor.go)
 //	control.sock     the Admin service, mode 0600
 //	page.pem         with --https: certificate and key of the dashboard; operators may replace it
 //	lock             held with flock

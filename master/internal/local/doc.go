@@ -26,6 +26,6 @@
 //     trial of a backup.
 //   - Masters up to 0.5 pass no hints on, but answer the calls.
 //
-// ProbeMasters, AskVersions, FindLeader and AskForOriginal start a goroutine for each master and
-// wait for them (call.go). Locks are held for map operations only.
+// The functions that ask several masters start a goroutine for each, and wait for them (call.go).
+// Locks are held for map operations only.
 package local

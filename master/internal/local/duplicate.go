@@ -43,8 +43,19 @@ func (m *Master) Duplicate(id lcfs.ServerID) *status.Duplicate {
 
 // OriginalQuestion returns the question whether another process has this master's identity.
 func (m *Master) OriginalQuestion() *wire.FindOriginalRequest {
-	return &wire.FindOriginalRequest{Id: string(m.ID), Process: m.Process, Addr: m.Addr, Host: status.ThisHost(),
+	q := &wire.FindOriginalRequest{Id: string(m.ID), Process: m.Process, Addr: m.Addr, Host: status.ThisHost(),
 		Incarnation: m.incarnation()}
+	if q.Incarnation != 0 {
+		q.Restored = new(m.Lineage().Restored)
+	}
+	return q
+}
+
+// isOriginalOf reports whether the asking process runs on a copy of this master's directory. A
+// restore makes no copy, even under the same name.
+func (m *Master) isOriginalOf(q *wire.FindOriginalRequest) bool {
+	hasSameLineage := q.Restored == nil || *q.Restored == m.Lineage().Restored
+	return hasSameLineage && q.Process != m.Process && q.Incarnation <= m.incarnation()
 }
 
 func (m *Master) incarnation() uint32 {
@@ -58,7 +69,7 @@ func (m *Master) incarnation() uint32 {
 func (m *Master) FindOriginal(ctx context.Context, q *wire.FindOriginalRequest) *wire.FindOriginalReply {
 	id, r := lcfs.ServerID(q.Id), &wire.FindOriginalReply{Masters: m.Masters()}
 	switch addr := m.MasterAddr(id); {
-	case id == m.ID && q.Process != m.Process && q.Incarnation <= m.incarnation():
+	case id == m.ID && m.isOriginalOf(q):
 		r.Addr, r.Host = m.Addr, status.ThisHost()
 	case id != m.ID && addr != "" && !q.PassedOn:
 		next := proto.CloneOf(q)

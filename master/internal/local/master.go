@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
@@ -25,6 +26,8 @@ type Master struct {
 	Addr    string   // under which other processes reach this master
 	Told    []string // further addresses at which masters may be
 	Version string   // of lcfs
+	Zone    string   // "": that of the chunkserver on this machine
+	Standby bool
 	Dir     *datadir.Dir
 	Process uint64 // random: tells this process from another with the same ID
 	State   *state.Machine
@@ -42,6 +45,7 @@ type Master struct {
 	duplicates duplicates
 	search     search
 	book       book
+	restoredAt sync.Map // for each master's id: see hasFoundRestored
 }
 
 // CID returns the cluster's id.

@@ -51,7 +51,7 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 			m.probeMaster(ctx, &s)
 			return s
 		}
-		s.Addr = m.Addr
+		s.Addr, s.Zone, s.Standby = m.Addr, m.Zone, m.Standby
 		s.Unreachable = !m.Node.IsReachable() || leader == "" && m.search.isUnreachableByPeer()
 		s.Alive, s.Disk, s.Parted, s.Version = !s.Unreachable, m.diskSpace(), m.Parted(), m.Version
 		s.CannotStart = m.findStartProblem()
@@ -71,6 +71,10 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 }
 
 func (m *Master) probeMaster(ctx context.Context, other *status.Master) {
+	if m.hasFoundRestored(other.ID) {
+		other.Restored = true
+		return
+	}
 	soon, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	raw, err := m.Network.Dial(soon, other.Addr)
@@ -183,7 +187,8 @@ func (m *Master) Answer() *wire.UnderstandsReply {
 		DiskFree: uint64(use.Free), DiskSize: space.Size,
 		OwnBytes: uint64(use.Own), StateFileBytes: uint64(use.StateFile),
 		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost(), Build: m.Version,
-		Now: time.Now().UnixNano(), CannotStart: m.findStartProblem()}
+		Now: time.Now().UnixNano(), CannotStart: m.findStartProblem(),
+		Zone: m.Zone, Standby: m.Standby, CannotLead: m.State.IsFull() || parted.Unkept != "" || m.Node.HasLatelyCeded()}
 	_, r.Leads, _ = m.Node.Leader()
 	if parted.Until != nil {
 		r.KeptUntil = parted.Until.UnixNano()
@@ -196,6 +201,7 @@ func ReadAnswer(s *status.Master, r *wire.UnderstandsReply) {
 	s.Disk = status.Disk{Free: r.GetDiskFree(), Size: r.GetDiskSize()}
 	s.Parted = status.Parted{Kept: r.GetKept(), Unkept: r.GetParted()}
 	s.CannotStart = state.CleanText(r.GetCannotStart())
+	s.Zone, s.Standby = state.CleanText(r.GetZone()), r.GetStandby()
 	if r != nil {
 		s.Version = version.OfPeer(r.Build)
 	}

@@ -136,7 +136,8 @@ func (m *Master) isPeer(id lcfs.ServerID) bool {
 // incarnation yet.
 func (m *Master) isOfOtherIncarnation(r *wire.UnderstandsReply) bool {
 	own := m.incarnation()
-	return own != 0 && r.Incarnation != 0 && r.Incarnation != own
+	differs := r.Incarnation != own || r.Restored != m.Lineage().Restored
+	return own != 0 && r.Incarnation != 0 && differs
 }
 
 func (m *Master) updateBook(answers []answer) {
@@ -155,6 +156,7 @@ func (m *Master) updateBook(answers []answer) {
 func (m *Master) AnswerSearch(caller lcfs.ServerID, hints []string) *wire.UnderstandsReply {
 	r, addr, s := m.Answer(), m.MasterAddr(caller), &m.search
 	r.Hints, r.Process, r.Incarnation = m.listOwnHints(), m.Process, m.incarnation()
+	r.Restored = m.Lineage().Restored
 	if caller == m.ID {
 		return r
 	}

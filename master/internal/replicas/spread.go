@@ -28,6 +28,7 @@ type zoneCount struct {
 	// Later chunks were opened while these zones had room. The first such count sets it.
 	lastEarly lcfs.ChunkID
 	onlyHere  map[string]status.Zone // Chunks and Bytes
+	exposure  *exposureCount
 }
 
 // isCurrent reports whether no server and no room has come since the count began, and no repair has
@@ -112,6 +113,9 @@ func (m *Manager) Zones() (all []status.Zone) {
 		if n != nil {
 			z = n.onlyHere[name]
 		}
+		if isCurrent && now.unsettled == "" && n.exposure.isCurrent(&now) {
+			z.Exposure = n.exposure.byZone[name]
+		}
 		works := slices.ContainsFunc(now.Servers, func(s placement.Server) bool {
 			return s.Zone == name && s.Doubt == placement.Trusted
 		})
@@ -127,7 +131,7 @@ func (m *Manager) runSpreader() {
 	var due time.Time
 	for m.term.Sleep(balanceEvery) {
 		now, isCurrent := m.surveyZones()
-		isResting := isCurrent && time.Now().Before(due)
+		isResting := isCurrent && time.Now().Before(due) && m.zoneCount.Load().exposure.isCurrent(&now)
 		if isResting || !now.hasSeveralZones() {
 			continue
 		}
@@ -147,7 +151,8 @@ func (m *Manager) runSpreader() {
 // current.
 func (m *Manager) countZones(now *survey, isRepeat bool) (n *zoneCount, movable []lcfs.ChunkID) {
 	last := m.zoneCount.Load()
-	n = &zoneCount{began: now.at, withRoom: last.findZonesWithRoom(now), onlyHere: map[string]status.Zone{}}
+	n = &zoneCount{began: now.at, withRoom: last.findZonesWithRoom(now), onlyHere: map[string]status.Zone{},
+		exposure: newExposureCount(now)}
 	if isRepeat {
 		n.lastEarly = last.lastEarly
 	}
@@ -158,6 +163,9 @@ func (m *Manager) countZones(now *survey, isRepeat bool) (n *zoneCount, movable 
 			c := &page[i]
 			if !isRepeat {
 				n.lastEarly = c.ID
+			}
+			if c.IsUsed() {
+				n.exposure.addChunk(c, now.Asks(c.Rule()) > 1 && !n.isGuestsChoice(c))
 			}
 			zone, isInOneZone := now.FindOnlyZone(c)
 			if !isInOneZone || c.State == state.ChunkDoomed || c.IsHeld() {
@@ -180,9 +188,13 @@ func (m *Manager) countZones(now *survey, isRepeat bool) (n *zoneCount, movable 
 	return n, movable
 }
 
+// isGuestsChoice reports whether a chunk's zones do not count for the health yet; see guestsTime.
+func (n *zoneCount) isGuestsChoice(c *state.Chunk) bool {
+	return c.Volume != lcfs.FirstVolume && c.ID > n.lastEarly && time.Since(time.Unix(0, c.Changed)) < guestsTime
+}
+
 func (n *zoneCount) addChunk(c *state.Chunk, zone string) {
-	isGuestsChoice := c.Volume != lcfs.FirstVolume && c.ID > n.lastEarly
-	if isGuestsChoice && time.Since(time.Unix(0, c.Changed)) < guestsTime {
+	if n.isGuestsChoice(c) {
 		return
 	}
 	z := n.onlyHere[zone]
@@ -205,7 +217,7 @@ func (m *Manager) spreadChunks(left []lcfs.ChunkID) {
 			pace = paces["gentle"]
 		}
 		now, isCurrent := m.surveyZones()
-		if !isCurrent {
+		if !isCurrent || !m.zoneCount.Load().exposure.isCurrent(&now) {
 			return
 		}
 		left = m.startSpreadCopies(left, &now, pace.moves)

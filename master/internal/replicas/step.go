@@ -17,10 +17,11 @@ import (
 type survey struct {
 	placement.Cluster
 	at       time.Time
-	reserves []int64                // for each element of Servers: see compactionReserve
-	changing bool                   // see View.RulesChanging
-	alive    map[lcfs.ServerID]bool // includes the server that is being drained, which is still a source
-	leaving  lcfs.ServerID          // the server that is being drained, or ""
+	reserves []int64                  // for each element of Servers: see compactionReserve
+	changing bool                     // see View.RulesChanging
+	alive    map[lcfs.ServerID]bool   // includes the server that is being drained, which is still a source
+	zoneOf   map[lcfs.ServerID]string // of the chunkservers that are alive
+	leaving  lcfs.ServerID            // the server that is being drained, or ""
 	streams  map[lcfs.ServerID]*chunkservers.Stream
 	// a live chunkserver whose replicas may differ from the state, or ""
 	unsettled  lcfs.ServerID
@@ -29,6 +30,7 @@ type survey struct {
 
 func (m *Manager) takeSurvey() survey {
 	s := survey{at: time.Now(), alive: map[lcfs.ServerID]bool{}, leaving: m.Draining(), streams: m.servers.Streams()}
+	s.zoneOf = map[lcfs.ServerID]string{}
 	candidates := map[lcfs.ServerID]placement.Server{}
 	for _, c := range m.Candidates() {
 		if c.Doubt == placement.Shunned {
@@ -40,9 +42,11 @@ func (m *Manager) takeSurvey() survey {
 		s.Coding, s.changing = v.Setting(clustersetting.Coding) == "on", v.RulesChanging()
 		for _, row := range v.Servers() {
 			s.alive[row.ID] = row.State == state.ServerAlive
-			if stream := s.streams[row.ID]; s.alive[row.ID] && row.Role == lcfs.RoleChunkserver &&
-				(stream == nil || !stream.IsSettled()) {
-				s.unsettled = row.ID
+			if s.alive[row.ID] && row.Role == lcfs.RoleChunkserver {
+				s.zoneOf[row.ID] = row.Zone
+				if stream := s.streams[row.ID]; stream == nil || !stream.IsSettled() {
+					s.unsettled = row.ID
+				}
 			}
 			member := row.State == state.ServerAlive || row.State == state.ServerDead
 			if !member || row.Role != lcfs.RoleChunkserver || row.ID == s.leaving {

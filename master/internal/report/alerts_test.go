@@ -35,6 +35,7 @@ var alertCases = map[string]func(*diagnosis){
 	"LcfsCopiesStandStill": func(d *diagnosis) { d.backlog.Waits[replicas.Room] = 1 },
 	"LcfsCodingHeldUp":     func(d *diagnosis) { d.Coding = status.Coding{Setting: "on", Hindrance: "x"} },
 	"LcfsNearlyFull":       func(d *diagnosis) { d.Chunkservers[0].Used, d.Chunkservers[0].Capacity = 86, 100 },
+	"LcfsMasterBehind":     func(d *diagnosis) { d.Masters[0].Behind = new(11.0) },
 	"LcfsZoneFull":         func(d *diagnosis) { d.Zones = []status.Zone{{Counted: true}, {Name: "b", Full: true}} },
 	"LcfsChunksInOneZone": func(d *diagnosis) {
 		d.Zones = []status.Zone{{Counted: true, Chunks: 1}, {Name: "b", HasRoom: true}}

@@ -28,7 +28,7 @@ type clusterMetrics struct {
 	recopies, left, recopied, balance, yielded emitter
 	info, free, restarts                       emitter
 	unreached, duplicate, closed               emitter
-	masterFree, masterSize                     emitter
+	masterFree, masterSize, behind, zoneLacks  emitter
 	mounts                                     emitter
 	leases, recalled, unsettled, oldest        emitter
 	mountCount, mountTime, mountRead, wrote    emitter
@@ -91,6 +91,9 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 		"Room that the recent snapshots take on the chunkservers, about. They give it back before disks are full.")
 	c.oneZone = c.newGauge("lcfs_cluster_zone_only_bytes",
 		"Length of the chunks that want several copies, and have all in this zone; only with several zones.", "zone")
+	c.zoneLacks = c.newGauge("lcfs_cluster_zone_lacks_bytes",
+		"Length of the chunks that this zone alone cannot give; only with several zones.", "zone")
+	c.behind = c.newGauge("lcfs_cluster_master_behind_seconds", "Age of the oldest change that a master may lack.", "server")
 	c.zoneFull = c.newGauge("lcfs_cluster_zone_full", "1 for a zone whose working chunkservers are all full.", "zone")
 	c.mounts = c.newGauge("lcfs_cluster_mounts",
 		"Mounts by state: live, late (silent for 10 s or more), lost (not connected to this leader) or suspended.",
@@ -184,6 +187,9 @@ func (c *clusterMetrics) collectServers(ch chan<- prometheus.Metric, s *status.C
 		}
 		server(m.ID, "master", is, m.Certificate)
 		c.info(ch, 1, string(m.ID), "master", m.Host, m.Addr)
+		if m.Behind != nil {
+			c.behind(ch, *m.Behind, string(m.ID))
+		}
 		if m.Size > 0 { // 0: the master has not answered yet
 			c.masterFree(ch, float64(m.Free), string(m.ID))
 			c.masterSize(ch, float64(m.Size), string(m.ID))
@@ -225,6 +231,9 @@ func (c *clusterMetrics) collectChunks(ch chan<- prometheus.Metric, s *status.Cl
 	for _, z := range s.Zones {
 		c.oneZone(ch, float64(z.Bytes), z.Name)
 		c.zoneFull(ch, oneIf[z.Full], z.Name)
+		if z.Exposure != nil {
+			c.zoneLacks(ch, float64(z.Exposure.Lacks), z.Name)
+		}
 	}
 }
 

@@ -23,6 +23,7 @@ const (
 type diagnosis struct {
 	*status.Cluster
 	self      lcfs.ServerID // the leader
+	termAge   time.Duration
 	backlog   *replicas.Backlog
 	replacing bool            // the cluster's authority is being replaced
 	fullOn    time.Time       // when the chunkservers' disks will be full; zero: not soon
@@ -49,6 +50,7 @@ func (d *diagnosis) judgeHealth() (health string, reasons []status.Reason) {
 		d.checkMastersDisks(), d.checkMasters(), d.checkMastersFiles(), d.checkDivergedMasters(),
 		d.checkDuplicates(), d.checkPorts(), checkLookups(d.Cluster, d.self),
 		d.checkUnreportedServers(), d.checkChunkservers(), d.checkFullServers(), d.checkZones(),
+		d.checkLags(), d.checkStandbyZones(), d.checkStandbyWithoutZone(),
 		d.checkFillingServers(), d.checkCertificates(), d.checkCrashes(), d.checkLostLocks(), d.checkWaitingChanges(),
 		checkProjectQuotas(d.Projects, ""), d.checkCoding(), d.checkBackups(), d.checkDestinations(),
 		d.remindOfOffsiteCopy(), d.checkProtection(), d.firstRoom, d.checkWatchers())
@@ -174,6 +176,8 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 	}
 	for _, m := range d.Masters {
 		switch {
+		case m.Restored:
+			out = append(out, describeRestoredMaster(&m))
 		case m.Leader && !m.Alive:
 			out = append(out, describeUnreachableMaster(&m, health, "the other masters"))
 		case m.Unreachable && m.Votes:

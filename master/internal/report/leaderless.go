@@ -61,6 +61,8 @@ func WithoutLeader(ctx context.Context, self *local.Master) *status.Cluster {
 func describeAbsentMasters(all []status.Master, self lcfs.ServerID) (out []status.Reason) {
 	for _, m := range all {
 		switch {
+		case m.Restored:
+			out = append(out, describeRestoredMaster(&m))
 		case m.Alive || !m.Votes:
 		case m.ID == self:
 			out = append(out, describeUnreachableMaster(&m, status.Unavailable, "other masters"))

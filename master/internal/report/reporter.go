@@ -135,6 +135,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	s.Coding = r.Replicas.Coding()
 	r.addRepair(s, backlog)
 	r.Self.NameServers(s, r.Term.Hosts())
+	r.addMastersPlaces(s)
 	s.Space = r.Replicas.Space()
 	n.Live += saved
 	for _, v := range s.Volumes {
@@ -151,7 +152,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term, &s.Coding),
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(), firstRoom: r.addFirstRoom(s),
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower,
-		wasFilling: &r.filling, self: r.Self.ID}
+		wasFilling: &r.filling, self: r.Self.ID, termAge: r.Term.Now().Sub(r.Term.Began)}
 	stored, _ := r.Term.State.Size()
 	d.firstRoom = append(d.firstRoom, checkCeiling(stored, r.Capacity.Ceiling())...)
 	r.Term.View(func(v *state.View) {

@@ -8,13 +8,6 @@ import (
 	"lcfs/internal/units"
 )
 
-func nameZone(z status.Zone) string {
-	if z.Name == "" {
-		return "the zone without a name"
-	}
-	return "zone " + z.Name
-}
-
 // checkZones reports the chunks that the loss of one zone would destroy, although another zone has
 // room for them; and the zones that have no such room.
 func (d *diagnosis) checkZones() (out []status.Reason) {
@@ -25,10 +18,10 @@ func (d *diagnosis) checkZones() (out []status.Reason) {
 			return other.Name != z.Name && other.HasRoom
 		})
 		if canSpread && z.Chunks > 0 {
-			chunks, bytes, lone = chunks+z.Chunks, bytes+z.Bytes, append(lone, nameZone(z))
+			chunks, bytes, lone = chunks+z.Chunks, bytes+z.Bytes, append(lone, z.Describe())
 		}
 		if z.Full {
-			full = append(full, nameZone(z))
+			full = append(full, z.Describe())
 		}
 	}
 	switch {

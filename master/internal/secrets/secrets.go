@@ -90,6 +90,9 @@ func (s *Secrets) PositionProof(incarnation uint32, index uint64, time int64) [1
 	return s.tickets.Position(incarnation, index, time)
 }
 
+// SuccessionProof returns the proof that shows earlier masters that a restore has replaced them.
+func (s *Secrets) SuccessionProof(restored int64) [16]byte { return s.tickets.Succession(restored) }
+
 // TicketKey returns the data plane's key for an hour.
 func (s *Secrets) TicketKey(hour int64) pki.TicketKey {
 	if s.Former != nil && hour < s.Former.From {

@@ -15,8 +15,10 @@ func (t *Term) Position() *wire.LogPosition {
 		return nil
 	}
 	index, incarnation := t.Node.AppliedIndex(), uint32(t.Cluster().Incarnation)
-	if p := t.position.Load(); p != nil && p.Index == index && p.Incarnation == incarnation {
-		return p
+	last, succeeded := t.position.Load(), t.Lineage().Succeeded
+	hasSameMasters := last != nil && last.Incarnation == incarnation && last.Succeeded == succeeded
+	if hasSameMasters && last.Index == index {
+		return last
 	}
 	command, _ := t.Node.ReadCommand(index)
 	if command == nil {
@@ -25,6 +27,10 @@ func (t *Term) Position() *wire.LogPosition {
 	p := &wire.LogPosition{Incarnation: incarnation, Index: index, Time: state.EntryTime(command)}
 	proof := t.Secrets().PositionProof(p.Incarnation, p.Index, p.Time)
 	p.Proof = proof[:]
+	if succeeded != 0 {
+		proof := t.Secrets().SuccessionProof(succeeded)
+		p.Succeeded, p.SuccessionProof = succeeded, proof[:]
+	}
 	t.position.Store(p)
 	return p
 }
@@ -44,4 +50,14 @@ func (t *Term) Lacks(p *wire.LogPosition) bool {
 func (t *Term) Proven(p *wire.LogPosition) bool {
 	want := t.Secrets().PositionProof(p.Incarnation, p.Index, p.Time)
 	return hmac.Equal(p.Proof, want[:])
+}
+
+// ProvesSuccessor reports whether p comes from restored masters that have replaced these. p may be
+// nil.
+func (t *Term) ProvesSuccessor(p *wire.LogPosition) bool {
+	if !t.Lineage().IsReplacedBy(p.GetSucceeded()) {
+		return false
+	}
+	want := t.Secrets().SuccessionProof(p.Succeeded)
+	return hmac.Equal(p.SuccessionProof, want[:])
 }

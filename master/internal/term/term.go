@@ -47,6 +47,7 @@ type Term struct {
 	ctx     context.Context // ends with the term
 	cancel  context.CancelFunc
 	cluster atomic.Pointer[state.Cluster]
+	lineage atomic.Pointer[state.Lineage]
 	// the last result of Position; nil at first
 	position atomic.Pointer[wire.LogPosition]
 	work     chan struct{}
@@ -160,11 +161,17 @@ func (t *Term) Work() <-chan struct{} { return t.work }
 // Cluster returns the cluster's settings and incarnation as of the last ReadCluster.
 func (t *Term) Cluster() *state.Cluster { return t.cluster.Load() }
 
-// ReadCluster loads the settings and the incarnation from the state, and reports whether the
-// cluster exists.
+// Lineage returns the lineage as of the last ReadCluster.
+func (t *Term) Lineage() state.Lineage { return *t.lineage.Load() }
+
+// ReadCluster loads the settings, the incarnation and the lineage from the state, and reports
+// whether the cluster exists.
 func (t *Term) ReadCluster() (ok bool) {
 	var c state.Cluster
-	t.View(func(v *state.View) { c, ok = v.Cluster() })
+	t.View(func(v *state.View) {
+		c, ok = v.Cluster()
+		t.lineage.Store(new(v.Lineage()))
+	})
 	t.cluster.Store(&c)
 	return ok
 }

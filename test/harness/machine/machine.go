@@ -123,6 +123,12 @@ func (m *Machine) Reboot(t testing.TB) {
 		t.Fatalf("%s is still on %v after 'systemctl poweroff': %s", m.Name, limit, said)
 	}
 	t.Logf("%s went off in %v", m.Name, time.Since(began).Round(time.Millisecond))
+	m.PowerOn(t)
+}
+
+// PowerOn starts a machine that is off, as Reboot does.
+func (m *Machine) PowerOn(t testing.TB) {
+	t.Helper()
 	m.boot(t)
 	m.waitForBoot(t)
 }

@@ -48,10 +48,10 @@ Run this on a master.
 			if err := confirmRemoval(cmd, a, args[0], describeRemoval(args[0], force)); err != nil {
 				return err
 			}
-			ctx, cancel := cli.WithPatience(cmd.Context())
-			defer cancel()
-			r, err := c.Remove(ctx, &wire.RemoveRequest{Name: args[0], Force: force})
+			r, err := target.RemoveServer(cmd, c, &wire.RemoveRequest{Name: args[0], Force: force})
 			if err != nil {
+				ctx, cancel := cli.WithPatience(cmd.Context())
+				defer cancel()
 				return suggestMachine(ctx, a, args[0],
 					cli.Fail("remove "+args[0], wire.FromStatus(err), "see 'lcfs server remove --help'"))
 			}

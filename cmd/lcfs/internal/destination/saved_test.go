@@ -71,12 +71,13 @@ func TestEditedFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"\ufeffAddress = '/usb'\r\nevery = ' 2 Days'\r\nlock = 'OFF'\r\nlimit = 50000\r\n": "<nil>",
 
-		"secret-key = hunter2":           "line 1",
-		"address = '/usb'\nevery = '1m'": "line 2",
-		"address = '/usb'\nlimit = '20'": "line 2",
-		"address = '/usb'\nlok = '30d'":  "lok",
-		"address = 'usb'":                "full path",
-		strings.Repeat("#", 1<<20):       "too large",
+		"secret-key = hunter2":            "line 1",
+		"address = '/usb'\nevery = '15m'": "<nil>",
+		"address = '/usb'\nevery = '14m'": "line 2",
+		"address = '/usb'\nlimit = '20'":  "line 2",
+		"address = '/usb'\nlok = '30d'":   "lok",
+		"address = 'usb'":                 "full path",
+		strings.Repeat("#", 1<<20):        "too large",
 	} {
 		if err := os.WriteFile(s.Path(), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

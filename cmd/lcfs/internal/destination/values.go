@@ -11,7 +11,7 @@ import (
 
 const (
 	minRate   = 10_000
-	minPeriod = time.Hour // lcfs-offsite.timer has to fire several times in a period
+	minPeriod = 15 * time.Minute // lcfs-offsite.timer has to fire several times in a period
 	maxPeriod = 366 * units.Day
 )
 
@@ -51,7 +51,7 @@ type Period time.Duration
 func (p *Period) Set(text string) error {
 	d, ok := units.ParseDuration(text)
 	if !isOff(text) && (!ok || d < minPeriod || d > maxPeriod) {
-		return errors.New("want a time from an hour to 366 days, such as 6h or 30d, or off")
+		return errors.New("want a time from 15 minutes to 366 days, such as 6h or 30d, or off")
 	}
 	*p = Period(d.Round(time.Minute))
 	return nil

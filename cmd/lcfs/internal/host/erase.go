@@ -25,7 +25,7 @@ const (
 
 // serverFiles matches the paths that a server makes in its directory.
 var serverFiles = map[lcfs.Role]*regexp.Regexp{
-	lcfs.RoleMaster: matchPaths(`masters\.key|genesis|forget|page\.pem|control\.sock|` +
+	lcfs.RoleMaster: matchPaths(`masters\.key|genesis|forget|replaced|restoring|page\.pem|control\.sock|` +
 		`sync-log(-accept-loss)?|` +
 		`state\.db(\.new|\.closed|\.damaged)?|parted-[\d-]+\.backup(\.new)?|backups(/\.new|/[\d_.-]+Z\.backup)?|` +
 		`log(/vote(\.new)?|/(log|snapshots|damaged-[\d-]+)(/.+)?)?`),

@@ -21,14 +21,14 @@ import (
 type Setting struct {
 	Section string // such as lcfs-master
 	Key     string
-	Value   any // a string or a []string
+	Value   any // a string, a bool or a []string
 }
 
 // String returns the line that makes the setting at the top of a file.
 func (s Setting) String() string { return s.Section + "." + s.line() }
 
 func (s Setting) line() string {
-	b, _ := toml.Marshal(map[string]any{s.Key: s.Value}) // texts cannot fail
+	b, _ := toml.Marshal(map[string]any{s.Key: s.Value}) // these types cannot fail
 	return strings.TrimSpace(string(b))
 }
 

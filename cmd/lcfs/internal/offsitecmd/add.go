@@ -242,7 +242,7 @@ func (a *addition) printResult(j *job, isNew, hasTimer bool) error {
 	default:
 		cli.PrintSuccess(a.cmd, "No timer of systemd serves this destination. For a copy every %s, "+
 			"add this line with 'crontab -e':", j.Every)
-		cli.PrintSuccess(a.cmd, "  */15 * * * * %s offsite run --due", settings.FormatProgram())
+		cli.PrintSuccess(a.cmd, "  */5 * * * * %s offsite run --due", settings.FormatProgram())
 	}
 	cli.PrintSuccess(a.cmd, "'lcfs offsite run %s' makes a copy now.", j.Name)
 	if isNew && !cli.WillAsk(a.cmd) {

@@ -82,6 +82,7 @@ Run it as root. It first checks ports, disks, clocks, and that the machines reac
 it again. It reads the token from the terminal, a pipe or a file, because every user can read command lines.`,
 		Example: `  lcfs cluster join
   lcfs cluster join --disk /srv/lcfs --zone rack-2
+  lcfs cluster join --zone home --standby
   lcfs cluster join --roles chunkserver --token-file /root/token`,
 		Args: refuseSecretArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -231,7 +231,7 @@ func (p *machinePlan) checkNewDisk(dir string, d host.Disk) error {
 // changes nothing. It gives the token the present masters, and drops a master that is not needed.
 func (p *machinePlan) checkJoin(ctx context.Context, t *pki.Token) error {
 	t.Seat = readSeat()
-	optional := len(p.given.roles) == 0 && t.Role == lcfs.RoleMachine // the masters decide about a master
+	optional := !p.needsMaster() && t.Role == lcfs.RoleMachine // the masters decide about a master
 	r, err := client.Network{}.Precheck(ctx, *t, nil)
 	answered := time.Now()
 	if err == nil && len(r.Masters) > 0 {

@@ -320,7 +320,7 @@ func (d *departure) resetSettings(context.Context) error {
 			continue
 		}
 		lines, err := host.DisableSettings(settings.FilePath(), settings.UnitOf(role),
-			"data-dir", "disk", "fast-disk", "advertise", "zone", "id")
+			"data-dir", "disk", "fast-disk", "advertise", "zone", "standby", "id")
 		if err != nil {
 			return cli.Fail("change the settings", err, "")
 		}

@@ -24,6 +24,7 @@ import (
 	"lcfs/cmd/lcfs/internal/systemd"
 	"lcfs/embedded"
 	"lcfs/internal/ownaddr"
+	"lcfs/internal/units"
 	"lcfs/internal/wait"
 	"lcfs/master"
 	"lcfs/pkg/lcfs"
@@ -39,6 +40,7 @@ type machinePlan struct {
 	given   struct { // flags
 		roles, disks, fastDisks  []string
 		masterDir, address, zone string
+		standby                  bool
 	}
 	force, keepVolume, asJSON bool
 
@@ -65,6 +67,7 @@ func (p *machinePlan) declareFlags(cmd *cobra.Command) {
 	f.StringVar(&p.given.masterDir, "master-dir", "", "directory for the master's data (default /var/lib/lcfs/master)")
 	f.StringVar(&p.given.address, "address", "", "IP address or name under which other machines reach this one")
 	f.StringVar(&p.given.zone, "zone", "", "failure domain, such as a rack or site: replicas go to different zones")
+	f.BoolVar(&p.given.standby, "standby", false, "this machine's master leads only while no other can; for a second site")
 }
 
 // rolesPath names the file with the roles that earlier runs have chosen. So a repetition without
@@ -243,11 +246,27 @@ func (p *machinePlan) readSettings() error {
 		p.chunks.Disks = disks
 		p.addSetting(lcfs.RoleChunkserver, "disk", disks)
 	}
-	if zone := p.given.zone; zone != "" && zone != c("zone") {
-		p.addSetting(lcfs.RoleChunkserver, "zone", zone)
-	}
+	p.addSiteSettings(m, c)
 	return cli.Fail(settings.FilePath(), cmp.Or(p.master.Validate(), p.chunks.Validate()), "correct it")
 }
+
+// addSiteSettings applies --zone and --standby, given the present settings of the two services.
+func (p *machinePlan) addSiteSettings(ofMaster, ofChunkserver func(key string) string) {
+	if zone := p.given.zone; zone != "" && zone != ofChunkserver("zone") {
+		p.addSetting(lcfs.RoleChunkserver, "zone", zone)
+	}
+	if zone := p.given.zone; zone != "" && zone != ofMaster("zone") {
+		p.addSetting(lcfs.RoleMaster, "zone", zone)
+	}
+	isStandby, _ := units.ParseSwitch(ofMaster("standby"))
+	if p.cmd.Flags().Changed("standby") && p.given.standby != isStandby {
+		p.addSetting(lcfs.RoleMaster, "standby", p.given.standby)
+	}
+}
+
+// needsMaster reports whether the flags ask for the master among the roles. Otherwise the masters
+// decide whether this machine gets one.
+func (p *machinePlan) needsMaster() bool { return len(p.given.roles) > 0 || p.given.standby }
 
 func (p *machinePlan) addSetting(role lcfs.Role, key string, value any) {
 	p.settings = append(p.settings, host.Setting{Section: settings.UnitOf(role), Key: key, Value: value})
@@ -272,6 +291,10 @@ func (p *machinePlan) chooseRoles(t pki.Token) error {
 	// A client that joins before the volume exists could not recognise the volume later.
 	if t.VID == (lcfs.VolumeID{}) && t.Role == lcfs.RoleMachine && len(p.given.roles) == 0 {
 		delete(p.roles, lcfs.RoleClient)
+	}
+	if p.given.standby && !p.roles[lcfs.RoleMaster] {
+		return cli.Fail("join the cluster", errors.New("--standby is for a master, and this machine would get none"),
+			"name master in --roles, and use a token of 'lcfs token create' that admits one")
 	}
 	if !p.roles[lcfs.RoleMaster] && t.Role == lcfs.RoleMachine && len(p.given.roles) == 0 {
 		p.say("This machine has joined without a master before, and gets none now. '--roles master' adds one.")

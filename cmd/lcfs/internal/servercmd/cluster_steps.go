@@ -86,7 +86,7 @@ func (p *machinePlan) enrolAndStart(ctx context.Context, t pki.Token, roles ...l
 		case !p.mustEnrolAs(role, t.CID):
 		case role == lcfs.RoleMaster:
 			err = master.Join(ctx, p.master, t.String())
-			if lcfs.KindOf(err) == lcfs.Limit && len(p.given.roles) == 0 { // other machines were quicker
+			if lcfs.KindOf(err) == lcfs.Limit && !p.needsMaster() { // other machines were quicker
 				delete(p.roles, role)
 				err = nil
 			}
@@ -138,8 +138,8 @@ func (p *machinePlan) startServer(ctx context.Context, role lcfs.Role) error {
 	}
 	changed := slices.ContainsFunc(p.settings, func(s host.Setting) bool { return s.Section == unit })
 	// The interrupted run may have written the settings, and not have restarted the service.
-	changed = changed || p.resumed && (p.given.address != "" || p.given.zone != "" ||
-		len(p.given.disks)+len(p.given.fastDisks) > 0)
+	hasSettings := slices.ContainsFunc([]string{"address", "zone", "standby", "disk", "fast-disk"}, p.cmd.Flags().Changed)
+	changed = changed || (p.resumed && hasSettings)
 	if changed || !systemd.Running(ctx, unit) {
 		p.say("Starting %s as the service %s.", identity.ID, unit)
 	} else {

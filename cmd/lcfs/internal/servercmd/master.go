@@ -89,6 +89,8 @@ func declareMasterFlags(f *pflag.FlagSet, c *master.Config) {
 	f.StringVar(&c.Listen, "listen", c.Listen, "address of control and consensus")
 	f.StringVar(&c.Advertise, "advertise", c.Advertise, "address at which peers reach this server, if it differs from --listen")
 	f.Var(settings.NewAddressList(&c.Masters), "master", "HOST:PORT of the other masters, if all have moved")
+	f.StringVar(&c.Zone, "zone", c.Zone, "zone in which the status shows this master; empty: that of this machine's chunkserver")
+	f.BoolVar(&c.Standby, "standby", c.Standby, "lead only while no other master can; for the master at a second site")
 	f.StringVar(&c.Gossip, "gossip", c.Gossip, "address of gossip; empty for none")
 	f.StringVar(&c.HTTP, "http", c.HTTP, "address of /metrics, and of the page for this machine; empty for none")
 	f.StringVar(&c.HTTPS, "https", c.HTTPS, "address of the page for other machines, such as :9403; see 'lcfs dashboard'")
@@ -138,8 +140,8 @@ func runMaster(ctx context.Context, c master.Config, first bool) error {
 	}))
 }
 
-// sayKeptOut ends the start of a server whose identity another process has, so that neither a
-// script nor the service manager waits for it.
+// sayKeptOut ends the start of a server whose place another process has, so that neither a script
+// nor the service manager waits for it.
 func sayKeptOut(ready func(status string), why error) {
 	fmt.Fprintln(os.Stderr, "ready, but not serving:", cli.Escape(cli.Reason(why)))
 	ready("not serving: " + cli.Escape(cli.Reason(why)))

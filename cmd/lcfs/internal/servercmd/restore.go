@@ -84,7 +84,7 @@ FILE is a backup that 'lcfs backup' wrote, for a cluster that has lost all its m
 If the master then starts at the address of an old master,
 chunkservers and mounts reconnect by themselves. Otherwise start them again with its address as --master.
 Files are as they were at the time of the backup. Chunkservers move later data into quarantine on their disks, and do
-not delete it. Make sure that none of the old masters still runs.`,
+not delete it. An old master stops for good once it reaches the restored one; until then, both may accept writes.`,
 		Example: `  lcfs restore s3://s3.example.com/bucket/team --key lcfs-recovery.txt --from yesterday
   lcfs restore /media/usb --key lcfs-recovery.txt
   lcfs restore lcfs.backup --data-dir /var/lib/lcfs/master`,

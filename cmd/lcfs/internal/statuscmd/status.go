@@ -84,6 +84,7 @@ func (s *statusReport) print(w io.Writer) error {
 	s.printRepair(w)
 	s.printCoding(w)
 	s.printSpace(w)
+	s.printZones(w, time.Now())
 	s.printSnapshots(w)
 	s.printBackups(w, time.Now())
 	s.printOffsite(w, time.Now())
@@ -142,7 +143,11 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 		fmt.Fprintln(t, strings.Join(cells, "\t"))
 	}
 	for _, m := range s.Masters {
-		row("master", string(m.ID), s.describeMaster(&m), m.Addr, m.Host, describeBuild(m.Build))
+		cells := []string{"master", string(m.ID), s.describeMaster(&m), m.Addr, m.Host, describeBuild(m.Build)}
+		if m.Standby {
+			cells = append(cells, "standby")
+		}
+		row(cells...)
 	}
 	for _, c := range s.Chunkservers {
 		used := "" // the chunkserver has not reported yet

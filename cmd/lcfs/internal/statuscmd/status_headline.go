@@ -40,6 +40,8 @@ func (s *statusReport) describeUnknownChunks() string {
 	}
 	text := "the state of chunkservers, replicas and mounts is not known: " + cli.Escape(string(l.Master))
 	switch {
+	case l.IsReplaced:
+		return text + " serves no more"
 	case s.Leader() != "":
 		return text + " cannot ask the leader"
 	case l.Since == nil:
@@ -55,6 +57,8 @@ func (s *statusReport) describeMaster(m *status.Master) string {
 		return "leads, but the others cannot connect to it"
 	case m.Leader:
 		return "leads"
+	case m.Restored:
+		return "restored from a backup"
 	case m.Unreachable:
 		return "unreachable"
 	case m.Stalled:

@@ -1,0 +1,34 @@
+package state
+
+import (
+	"strconv"
+	"time"
+)
+
+// Lineage orders the masters that restores have made of one cluster. The times are Unix
+// nanoseconds, and 0 if there was no such restore.
+type Lineage struct {
+	Restored  int64 // of the last restore that has led to this state
+	Succeeded int64 // of the last such restore whose master has had a chunkserver
+}
+
+// Lineage returns the lineage of this state.
+func (v *View) Lineage() (l Lineage) {
+	l.Restored, _ = strconv.ParseInt(v.Option(restoredOption), 10, 64) // 0 if the option is missing
+	l.Succeeded, _ = strconv.ParseInt(v.Option(succeededOption), 10, 64)
+	return l
+}
+
+// IsReplacedBy reports whether masters with this value of Succeeded are successors of l's.
+func (l Lineage) IsReplacedBy(succeeded int64) bool { return succeeded > l.Restored }
+
+// RecordRestore returns the command that records a restore. The restore comes after the earlier
+// ones in its backup, whatever the clock says.
+func (l Lineage) RecordRestore(now time.Time) Command {
+	return &SetOption{Name: restoredOption, Value: strconv.FormatInt(max(now.UnixNano(), l.Restored+1), 10)}
+}
+
+// RecordSuccession returns the command that makes the last restore count. It needs WithSnapshots.
+func (l Lineage) RecordSuccession() Command {
+	return &SetOption{Name: succeededOption, Value: strconv.FormatInt(l.Restored, 10)}
+}
