@@ -59,6 +59,11 @@
 // No change of a holder may take effect once the next holder has got the lock, and no call that
 // begins then may succeed. A lock that nobody wanted must come back, unless a master has restarted.
 //
+// In sites_test.go, the main site burns under writers, and a restore of the standby takes over. The
+// successor must have every file that was synced a second before the fire. The main site then comes
+// back in one of several ways (sites_return_test.go). Its masters must confirm no write if they can
+// reach the successor, refuse the successor's members if they cannot, and stay stopped for good.
+//
 // A seed determines all random choices, but not the order in which goroutines run. So a failing
 // seed may need several runs to fail again.
 package sim

@@ -17,6 +17,8 @@ import (
 
 var packageLine = regexp.MustCompile(`(?m)^package \w+$`)
 
+var allPlants = slices.Concat(plants, rules, shardPlants, treePlants, editPlants, lockPlants, sitePlants, projectPlants)
+
 // buildPlantOverlay returns the sources with all plants as an overlay for the go command: each is
 // there and asleep until LCFS_PLANT names it.
 func buildPlantOverlay(t *testing.T) (overlay string) {
@@ -25,7 +27,7 @@ func buildPlantOverlay(t *testing.T) (overlay string) {
 	must(t, err)
 	dir := t.TempDir()
 	replace, sources := map[string]string{}, map[string]string{}
-	for _, p := range slices.Concat(plants, rules, shardPlants, treePlants, editPlants, lockPlants, projectPlants) {
+	for _, p := range allPlants {
 		path := filepath.Join(root, p.file)
 		if sources[path] == "" {
 			b, err := os.ReadFile(path)
@@ -79,11 +81,10 @@ func TestPlants(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	first := int(harness.Seed(t)) - 1
-	all := slices.Concat(plants, rules, shardPlants, treePlants, editPlants, lockPlants, projectPlants)
-	for i := range min(count, len(all)) {
-		which := (first*count + i) % len(all)
-		p, test := all[which], "TestSim"
-		if which >= len(all)-len(projectPlants) {
+	for i := range min(count, len(allPlants)) {
+		which := (first*count + i) % len(allPlants)
+		p, test := allPlants[which], "TestSim"
+		if which >= len(allPlants)-len(projectPlants) {
 			test = "TestSimProjects"
 		} else if slices.Contains(treePlants, p) {
 			test = "TestSimTrees"
@@ -91,6 +92,8 @@ func TestPlants(t *testing.T) {
 			test = "TestSimEdits"
 		} else if slices.Contains(lockPlants, p) {
 			test = "TestSimLocks"
+		} else if slices.Contains(sitePlants, p) {
+			test = "TestSimSites"
 		} else if which >= len(plants)+len(rules) {
 			test = "TestSimCoded"
 		} else if which >= len(plants) {

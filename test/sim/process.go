@@ -31,6 +31,10 @@ type process struct {
 	dead   bool
 	lied   bool // its disk has lost what it had called synced: it may refuse to start
 
+	isStandby bool
+	told      []string               // the masters in the settings of a chunkserver
+	keptOut   *atomic.Pointer[error] // why a master has stopped serving in this life
+
 	faults *fault.Set  // of this life
 	leaves atomic.Bool // it is being drained, and may end
 
@@ -117,12 +121,14 @@ func (c *cluster) masterConfig(p *process) master.Config {
 	m.Replicas, m.Log, m.Network = c.replicas, c.log.With("at", p.name), p.host.Network()
 	// some in each simulation, so that masters lose their logs and catch up without
 	m.SnapshotBytes = 100 << 10
+	m.Standby = p.isStandby
 	m.CodingLeast, m.ShardDelay = codingLeast, shardDelay
 	return m
 }
 
 func runMaster(p *process) run {
-	cfg := p.c.masterConfig(p)
+	cfg, keptOut := p.c.masterConfig(p), new(atomic.Pointer[error])
+	p.keptOut, cfg.KeptOut = keptOut, func(why error) { keptOut.Store(&why) }
 	return func(ctx context.Context, ready func()) error {
 		return master.Run(ctx, cfg, func(m *master.Master) { p.master = m; ready() })
 	}
@@ -138,7 +144,7 @@ func (c *cluster) serverConfig(p *process) chunkserver.Config {
 		}
 	}
 	s.Log, s.Network = c.log.With("at", p.name), p.host.Network()
-	s.Zone, s.Fault = p.zone, p.faults
+	s.Zone, s.Fault, s.Masters = p.zone, p.faults, p.told
 	return s
 }
 
