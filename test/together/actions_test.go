@@ -76,6 +76,7 @@ var actions = []action{
 	{"restart without a disk", 2, true, (*rig).withholdDisk},
 	{"restart all chunkservers", 1, true, (*rig).restartChunkservers},
 	{"restart the leader", 2, false, (*rig).restartLeader},
+	{"let a standby lead", 1, false, (*rig).letStandbyLead},
 	{"pause the masters", 1, true, (*rig).pauseMasters},
 	{"drain a chunkserver", 1, false, (*rig).drainChunkserver},
 	{"lose a chunkserver", 1, true, (*rig).loseChunkserver},

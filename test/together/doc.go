@@ -28,6 +28,9 @@
 // are in volume_test.go, servers_test.go, machine_test.go and restore_test.go. Only an action of
 // offsite_test.go loses more, right after an offsite copy.
 //
+// From one action on, a master is a standby. After each restore, two of the replaced masters start
+// again, and must stop (standby_test.go).
+//
 // In a soak, an invited laptop has a further mount for three actions. Its stores through mappings
 // wait on full disks, it ends while it is cut off (unsent_test.go), and it sleeps with locks
 // (locks_test.go). Only these actions may put files into lost+found, and they remove it. The first

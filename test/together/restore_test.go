@@ -83,7 +83,7 @@ func (r *rig) awaitCompaction() {
 }
 
 // restoreMasters loses all masters, and follows the recipe of docs/12-repair.md. One mount of the
-// first volume stays, and both of the lasting one.
+// first volume stays, and both of the lasting one. Two of the lost masters then come back.
 func (r *rig) restoreMasters() {
 	if r.backup == nil {
 		r.backUp()
@@ -95,6 +95,7 @@ func (r *rig) restoreMasters() {
 	}
 	r.awaitSpare()
 	defer r.excuse("", 1)()
+	var replaced []string
 	r.settle(func() {
 		const later = "/after-the-backup"
 		for _, v := range r.volumes {
@@ -106,7 +107,7 @@ func (r *rig) restoreMasters() {
 		if r.restored { // masters that begin twice from one backup end the new sessions, too
 			r.ExpectLoss(r, "mount-2")
 		}
-		r.replaceMasters()
+		replaced = r.replaceMasters()
 		r.lcfs("key", "publish", "--volume", lasting.volume)
 		for _, mount := range r.listAllMounts() {
 			cluster.Wait(r, mount+" to go back", func() error {
@@ -136,20 +137,23 @@ func (r *rig) restoreMasters() {
 	})
 	r.restored = true
 	r.awaitSpare()
+	r.restartReplaced(replaced)
 }
 
-// replaceMasters restores the backup at the address of an old master, and adds the others.
-func (r *rig) replaceMasters() {
+// replaceMasters restores the backup at the address of an old master, and adds the others. It
+// returns the other old masters, which keep their data.
+func (r *rig) replaceMasters() (replaced []string) {
 	old := r.listServers("master")
 	for _, name := range old {
 		r.Kill(r, name)
 	}
 	for _, name := range old[1:] {
-		r.discardServer(name)
+		r.renameMark(name, ".joined", ".left")
 	}
 	r.Must(os.RemoveAll(r.dataDir(old[0])))
 	r.lcfs("restore", r.backupFile(), "--id", old[0], "--data-dir", r.dataDir(old[0]))
 	r.addServers("master", masters)
+	return old[1:]
 }
 
 // removeDamaged takes the model back to the backup. It removes the files that were changed or

@@ -39,14 +39,19 @@ func (r *rig) discardServer(name string) {
 	if r.Running(name) {
 		r.Kill(r, name)
 	}
-	mark := filepath.Join(r.Dir, "run", name)
-	r.Must(os.Rename(mark+".joined", mark+".left"))
+	r.renameMark(name, ".joined", ".left")
 	for _, dir := range r.listDisks(name) {
 		r.Must(os.RemoveAll(dir))
 	}
 	if r.away == name {
 		r.away = ""
 	}
+}
+
+// renameMark tells scripts/cluster-up whether to start a server.
+func (r *rig) renameMark(name, from, to string) {
+	mark := filepath.Join(r.Dir, "run", name)
+	r.Must(os.Rename(mark+from, mark+to))
 }
 
 // stopServer kills a server or shuts it down. It returns when the status names the server.

@@ -1,0 +1,72 @@
+package together
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"lcfs/internal/status"
+	"lcfs/test/cluster"
+)
+
+// letStandbyLead makes two masters standbys and stops the third, so that a standby has to lead. The
+// third must get the lead back. One standby stays for the later actions.
+func (r *rig) letStandbyLead() {
+	program := filepath.Join(r.Dir, "standby")
+	r.Must(os.WriteFile(program, fmt.Appendf(nil, "#!/bin/sh\nexec %q \"$@\" --standby\n", r.Command().Path), 0o755))
+	heir := r.Leader()
+	standbys := slices.DeleteFunc(r.listServers("master"), func(name string) bool { return name == heir })
+	for _, name := range standbys {
+		r.note("  %s becomes a standby", name)
+		r.restartMasterAs(name, program)
+	}
+	r.stopServer(heir)
+	r.awaitLeaderOfKind("that a standby leads", true)
+	r.rest()
+	r.startServer()
+	r.awaitLeaderOfKind("that "+heir+" has the lead back", false)
+	r.restartMasterAs(chooseOne(r, standbys...), "")
+	r.awaitSpare()
+}
+
+func (r *rig) restartMasterAs(name, program string) {
+	r.awaitVoters()
+	r.Must(r.SetProgram(name, program))
+	r.End(name)
+	r.Up(r)
+	r.awaitVoters()
+}
+
+func (r *rig) awaitLeaderOfKind(what string, isStandby bool) {
+	r.awaitStatus(what, func(s *status.Cluster) bool {
+		return slices.ContainsFunc(s.Masters, func(m status.Master) bool { return m.Leader && m.Standby == isStandby })
+	})
+}
+
+// restartReplaced starts the masters that a restore has replaced. They are a majority of the old
+// masters, and must stop by themselves.
+func (r *rig) restartReplaced(names []string) {
+	r.note("  the replaced %v start again", names)
+	for _, name := range names {
+		r.renameMark(name, ".left", ".joined")
+	}
+	r.Up(r)
+	for _, name := range names {
+		cluster.Wait(r, name+" to say that it is replaced", func() error {
+			cmd, s := r.Command("status", "--json", "--data-dir", r.dataDir(name)), status.New()
+			cmd.Env = append(cmd.Env, "LCFS_MASTER=")
+			out, err := cmd.Output() // the exit status is the health
+			if json.Unmarshal(out, s) != nil || s.Leaderless == nil || !s.Leaderless.IsReplaced {
+				return errors.Join(err, fmt.Errorf("its status is %s", out))
+			}
+			return nil
+		})
+	}
+	for _, name := range names {
+		r.discardServer(name)
+	}
+	r.Up(r) // takes their addresses out of the commands' environment
+}
