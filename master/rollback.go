@@ -91,7 +91,7 @@ func (l *rollback) checkMountPosition(ctx context.Context, p *wire.LogPosition) 
 	err := l.checkPosition(ctx, p)
 	switch {
 	case p == nil:
-		return nil
+		return err
 	case lcfs.KindOf(err) == lcfs.Unauthenticated: // the mount may start a new session
 		return lcfs.E(op, lcfs.Fenced, err)
 	case err != nil || p.Incarnation == uint32(l.term.Cluster().Incarnation):

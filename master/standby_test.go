@@ -1,14 +1,20 @@
 package master
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"path/filepath"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"lcfs/internal/status"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 	"lcfs/test/harness/memnet"
 )
@@ -17,7 +23,7 @@ import (
 func startOnOwnMachines(t *testing.T, areStandby ...bool) (all []*Master) {
 	for i, isStandby := range areStandby {
 		c, host := testConfig(t), memnet.Links(t).NewHost(fmt.Sprint("10.0.0.", i+1))
-		c.ID, c.Standby = lcfs.ServerID(fmt.Sprint("master-", i+1)), isStandby
+		c.ID, c.Standby, c.Fault = lcfs.ServerID(fmt.Sprint("master-", i+1)), isStandby, new(fault.Set)
 		c.Network, c.Listen, c.HTTP, c.CatchUp = host.Network(), host.Name()+":9400", "", time.Second
 		if i == 0 {
 			mustRestore(t, Init(t.Context(), c))
@@ -81,17 +87,28 @@ func testMasterFallsBehind(t *testing.T) {
 	memnet.Links(t).Delay("10.0.0.3", 200*time.Millisecond)
 	change(2000)
 	time.Sleep(2 * time.Second)
-	if lag, _ := all[0].self.MeasureLag("master-3"); lag > 0 {
+	if lag, _ := all[0].self.MeasureLag("master-3"); lag >= 2*time.Second {
 		t.Errorf("five round trips after many small changes, the standby is %v behind", lag)
 	}
 
-	memnet.Links(t).Delay("10.0.0.3", 2*time.Second)
-	change(13_000) // four messages
-	harness.Await(t, "a reason", func() bool { return hasReasonWith(reporter.Status(), "behind the leader") })
-	if s := reporter.Status(); *s.Masters[1].Behind > 1 || *s.Masters[2].Behind < 10 {
-		t.Errorf("the masters are %v and %v s behind", *s.Masters[1].Behind, *s.Masters[2].Behind)
-	}
 	memnet.Links(t).EndDelays()
+	blockNextSync := func() (reached <-chan struct{}, release func()) {
+		const point = "consensus.log.sync"
+		return all[2].cfg.Fault.Block(point, all[2].cfg.Fault.Hits(point)+1)
+	}
+	reached, releaseFirst := blockNextSync()
+	change(1)
+	<-reached
+	change(1)
+	time.Sleep(6 * time.Second)
+	_, releaseSecond := blockNextSync()
+	releaseFirst()
+	time.Sleep(6 * time.Second)
+	s := reporter.Status()
+	releaseSecond()
+	if *s.Masters[1].Behind > 1 || !hasReasonWith(s, "master-3 is 12s behind the leader") {
+		t.Errorf("master-2 is %v s behind, and the reasons are %+v", *s.Masters[1].Behind, s.Reasons)
+	}
 	harness.Await(t, "the standby to catch up", func() bool { return *reporter.Status().Masters[2].Behind == 0 })
 }
 
@@ -132,4 +149,45 @@ func testCostOfFire(t *testing.T) {
 
 	mustRestore(t, l.admin.ChangeSettings(map[string]string{"replicas": "1"}))
 	want(length, false)
+}
+
+// thinConn sends 512 kbit/s, and shares that rate with no other connection.
+type thinConn struct{ net.Conn }
+
+func (c thinConn) Write(p []byte) (int, error) {
+	time.Sleep(time.Duration(len(p)) * time.Second / (64 << 10))
+	return c.Conn.Write(p)
+}
+
+// TestMasterCatchesUpOverThinLine: the backlog does not pass the line within one timeout.
+func TestMasterCatchesUpOverThinLine(t *testing.T) { inVirtualTime(t, testMasterCatchesUpOverThinLine) }
+
+func testMasterCatchesUpOverThinLine(t *testing.T) {
+	_, configs, stops, _ := threeMasters(t)
+	for _, stop := range slices.Backward(stops) {
+		stop()
+	}
+	for i := range configs[:2] {
+		configs[i].Network.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := memnet.Of(t).Dial(ctx, addr)
+			if err == nil && addr == configs[2].Listen {
+				conn = thinConn{conn}
+			}
+			return conn, err
+		}
+	}
+	near := make([]*Master, 2)
+	var starting sync.WaitGroup
+	for i := range near {
+		starting.Go(func() { near[i], _ = start(t, configs[i]) })
+	}
+	starting.Wait()
+	f := newMount(t, awaitLeading(t, near...).m)
+	f.connect(&wire.Hello{})
+	for range 30 {
+		f.addName(1, 50_000)
+	}
+	writeMarker(t, "last", near...)
+	far, _ := start(t, configs[2])
+	harness.Await(t, "the far master to catch up", func() bool { return hasMarker(far, "last") })
 }

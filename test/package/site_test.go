@@ -15,6 +15,9 @@ func (p *typist) followSitePage(heading string) {
 		if strings.Contains(command, "cluster join") {
 			answer = p.secret
 		}
+		if strings.Contains(c[3], "status 3") {
+			command += " || [ $? = 3 ]"
+		}
 		out := p.machines[c[1]].Run(p.t, "echo "+answer+" | { "+command+"; }")
 		if strings.Contains(command, " create") {
 			p.secret = out

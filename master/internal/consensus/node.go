@@ -180,7 +180,7 @@ func (n *Node) start() error {
 	n.rejoin = newRejoin(n)
 	n.transport = &transport{streams: n.streams, rejected: map[raft.ServerID]bool{},
 		answered: map[lcfs.ServerID]time.Time{}, led: map[lcfs.ServerID]time.Time{},
-		rejoin: n.rejoin, admitted: make(chan raft.RPC)}
+		sizes: map[raft.ServerID]int{}, rejoin: n.rejoin, admitted: make(chan raft.RPC)}
 	n.transport.votes = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: dialOnly{n.streams}, MaxPool: 0, Timeout: 10 * time.Second, Logger: log,
 	})

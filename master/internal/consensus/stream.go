@@ -220,7 +220,7 @@ func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 			return nil, net.ErrClosed
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(s.ctx, timeout) // raft's shutdown waits for this call
 	defer cancel()
 	c, err := s.dialAndGreet(ctx, string(address), wantRaft)
 	if err != nil {

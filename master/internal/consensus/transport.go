@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -16,6 +17,18 @@ import (
 // maxAppend is roughly the most bytes of entries in one message to a peer. Raft counts only
 // entries, and many large ones would take longer than a heartbeat.
 const maxAppend = 2 << 20
+
+// A thin line cannot carry that much within the timeout of a message, and its peer would never
+// catch up. So the size follows the line, down to minAppend.
+const minAppend, slowAppend = 32 << 10, 2 * time.Second
+
+// adaptAppendSize returns the size of the next message, after one that has taken so long.
+func adaptAppendSize(size int, took time.Duration) int {
+	if took > slowAppend {
+		return max(size/4, minAppend)
+	}
+	return min(2*size, maxAppend)
+}
 
 // Raft puts at most raftBatch entries into a message, and sends one message in a round trip. A far
 // master would fall behind at that rate, so the transport fills a message up to catchUpBatch.
@@ -35,6 +48,7 @@ type transport struct {
 	awaited  awaitedPeers
 	mu       sync.Mutex
 	rejected map[raft.ServerID]bool      // the peer lacked the preceding entry last time; guarded by mu
+	sizes    map[raft.ServerID]int       // see adaptAppendSize; guarded by mu
 	term     uint64                      // of acked; guarded by mu
 	acked    map[string]logstore.EntryID // the newest entry that each peer has acknowledged; guarded by mu
 	answered map[lcfs.ServerID]time.Time // when each peer last answered a heartbeat; guarded by mu
@@ -157,7 +171,8 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 		return t.screenLaterTerm(id, resp.Term > args.Term, err)
 	}
 	t.mu.Lock()
-	room := maxAppend
+	size := cmp.Or(t.sizes[id], maxAppend)
+	room := size
 	if t.rejected[id] {
 		room = 0
 	}
@@ -174,6 +189,7 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 	last := args.Entries[len(args.Entries)-1]
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, last.Index)
 	t.awaited.noteAttempt(id, args.Term, last.Index)
+	began := time.Now()
 	err := t.NetworkTransport.AppendEntries(id, address, args, resp)
 	err = t.screenLaterTerm(id, resp.Term > args.Term, err)
 	if err == nil && resp.Success {
@@ -181,6 +197,7 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.sizes[id] = adaptAppendSize(size, time.Since(began))
 	t.rejected[id] = err == nil && !resp.Success
 	if err == nil && resp.Success && args.Term >= t.term {
 		if args.Term > t.term {

@@ -21,6 +21,9 @@ func (l *Lost) String() string {
 	if l.Until.IsZero() {
 		return "the masters have gone back to an earlier state: what was changed since is lost"
 	}
+	if l.From.Unix() <= 0 { // the log of a restored master does not have its last command
+		return "the masters have gone back to an earlier state: what was changed until " + l.Until.Format(precise) + " is lost"
+	}
 	return fmt.Sprintf("the masters have gone back to their state of %s: what was changed until %s is lost",
 		l.From.Format(precise), l.Until.Format(precise))
 }

@@ -41,6 +41,9 @@ func (d *diagnosis) describeDeadMaster(m *status.Master, health string) status.R
 	default:
 		remedy += adviseReplacement(m.ID, "drain")
 	}
+	if d.isAtSecondSite(m) { // these masters look for no successor at the address of one that is out
+		remedy += "; but if its zone has taken over, stop the masters here, and take nothing out"
+	}
 	return newReason(m.ID, health, what, remedy)
 }
 

@@ -52,7 +52,8 @@ func (d *diagnosis) checkLags() (out []status.Reason) {
 		if m.Behind != nil {
 			lag = time.Duration(*m.Behind * float64(time.Second))
 		}
-		if m.Alive && m.Votes && lag > maxLag {
+		follows := m.Alive || (m.Unreachable && m.Behind != nil) // a full line delays new connections, too
+		if follows && m.Votes && lag > maxLag {
 			out = append(out, newReason(m.ID, status.Degraded,
 				fmt.Sprintf("%s is %s behind the leader", m.ID, units.RoughDuration(lag)),
 				"wait while it catches up; if it stays behind, its line or its disk is too slow for the rate of changes"))
@@ -102,4 +103,11 @@ func describeRestoredMaster(m *status.Master) status.Reason {
 		fmt.Sprintf("a restored master answers in the place of %s, at %s; it replaces these masters when "+
 			"they stop or lose their line", m.ID, m.Addr),
 		"stop it, and see 'Replace one server' in docs/12-repair.md; if it should take over, stop the other masters")
+}
+
+// isAtSecondSite reports whether a master is a standby, or may be one that this leader has never
+// heard.
+func (d *diagnosis) isAtSecondSite(m *status.Master) bool {
+	isInOtherZone := slices.ContainsFunc(d.Masters, func(l status.Master) bool { return l.Leader && l.Zone != m.Zone })
+	return m.Standby || (m.Version == "" && isInOtherZone)
 }

@@ -44,7 +44,7 @@ func (s *statusReport) describeMasterOf(zone string) string {
 		case m.Zone != zone:
 		case m.Leader:
 			return "its master leads"
-		case m.Alive && m.Behind != nil:
+		case m.MayRun() && m.Behind != nil:
 			least = min(least, *m.Behind)
 		default:
 			text = "its master does not follow the leader"

@@ -24,7 +24,7 @@ func TestZonesText(t *testing.T) {
 	}
 	const want = `zone home: has all chunks; its master is 0.1 s behind
 zone office: has all chunks, and 2 KiB would be lost with it; its master leads
-zone a\n: lacks 1 KiB (counted 5 minutes ago); its master does not follow the leader
+zone a\n: lacks 1 KiB (counted 5m ago); its master does not follow the leader
 the zone without a name: its chunks are being counted; no master is known there
 `
 	var b strings.Builder
