@@ -3,7 +3,7 @@
 //
 // A line is a TUN device in each namespace, and a relay between the two (relay.go). The devices
 // have an MTU of 1,500 and the routes use CUBIC, so TCP starts and backs off as on a real line. The
-// line loses a packet only if its queue is full. It carries only IPv4.
+// line loses a packet only if its queue is full, or if a test asks for that. It carries only IPv4.
 //
 // The count of round trips does not use the clock. It is the length of the longest chain of
 // requests and answers in which each left after the one before had arrived. Requests that travel

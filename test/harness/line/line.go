@@ -24,6 +24,7 @@ type state struct {
 	// by direction: the greatest round of a packet that has arrived, and the bytes sent
 	round, bytes [2]atomic.Int64
 	drops        atomic.Int64
+	isCut        atomic.Bool
 }
 
 const stateSize = unsafe.Sizeof(state{})
@@ -86,6 +87,13 @@ func (l *Line) SetShape(s Shape) {
 	l.state.rate.Store(s.Rate)
 	l.state.loss.Store(s.Loss)
 }
+
+// Cut makes the line lose each packet that would arrive before Mend, also one that is under way.
+// The senders get no error.
+func (l *Line) Cut() { l.state.isCut.Store(true) }
+
+// Mend ends a Cut.
+func (l *Line) Mend() { l.state.isCut.Store(false) }
 
 // Counts has the traffic of a line.
 type Counts struct {

@@ -61,6 +61,22 @@ func TestQueue(t *testing.T) {
 	}
 }
 
+func TestCut(t *testing.T) {
+	l, now := &Line{state: &state{}}, time.Now()
+	q := &queue{state: l.state, direction: up}
+	q.push(makeFrame(1), now)
+	l.Cut()
+	q.push(makeFrame(1), now)
+	if q.pop(now) != nil || l.Counts().Drops != 2 {
+		t.Errorf("a cut line has lost %d of 2 packets", l.Counts().Drops)
+	}
+	l.Mend()
+	q.push(makeFrame(1), now)
+	if q.pop(now) == nil {
+		t.Error("a mended line has lost a packet")
+	}
+}
+
 func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {

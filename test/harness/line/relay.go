@@ -129,15 +129,19 @@ func (q *queue) push(frame []byte, now time.Time) {
 
 // pop returns the next frame that is due, or nil.
 func (q *queue) pop(now time.Time) []byte {
-	if len(q.packets) == 0 || q.packets[0].due.After(now) {
-		return nil
+	for len(q.packets) > 0 && !q.packets[0].due.After(now) {
+		p := q.packets[0]
+		q.packets[0], q.packets = packet{}, q.packets[1:]
+		if q.state.isCut.Load() {
+			q.state.drops.Add(1)
+			continue
+		}
+		if p.round > 0 {
+			q.state.round[q.direction].Store(p.round)
+		}
+		return p.frame
 	}
-	p := q.packets[0]
-	q.packets[0], q.packets = packet{}, q.packets[1:]
-	if p.round > 0 {
-		q.state.round[q.direction].Store(p.round)
-	}
-	return p.frame
+	return nil
 }
 
 // A frame is a struct virtio_net_hdr and an IP packet.
