@@ -116,7 +116,7 @@ func (s *successorCheck) keepReportingSuccessor(ctx context.Context) error {
 		What: fmt.Sprintf("%s has stopped, as it was replaced by %s", m.self.ID, *s.found.Load()),
 		Remedy: fmt.Sprintf("keep %s, which may have changes that its successor lacks, and "+
 			"see 'The main site comes back' in docs/reference/second-site.md", m.self.Dir.Path)}}
-	m.log.Error("this master serves no more", "err", replaced.Refusal())
+	m.log.Error(replaced.Reason.What + "; " + replaced.Reason.Remedy)
 	socket, err := admin.ListenLocal(m.self)
 	if err != nil {
 		return err

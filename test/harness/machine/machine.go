@@ -89,11 +89,16 @@ func (m *Machine) runWhileOff(t testing.TB, script string) {
 // waitForBoot fails the test unless all units of the machine start.
 func (m *Machine) waitForBoot(t testing.TB) {
 	t.Helper()
+	m.waitForSystemd(t)
+	m.Run(t, "systemctl is-system-running --wait")
+}
+
+func (m *Machine) waitForSystemd(t testing.TB) {
+	t.Helper()
 	cluster.Wait(t, m.Name+" to start", func() error {
 		_, err := os.Stat(fmt.Sprintf("/proc/%d/root/run/systemd/private", m.pid))
 		return err
 	})
-	m.Run(t, "systemctl is-system-running --wait")
 }
 
 // failOnLoss fails the test if a mount has lost a change or begun a new session. Services log to
@@ -123,12 +128,6 @@ func (m *Machine) Reboot(t testing.TB) {
 		t.Fatalf("%s is still on %v after 'systemctl poweroff': %s", m.Name, limit, said)
 	}
 	t.Logf("%s went off in %v", m.Name, time.Since(began).Round(time.Millisecond))
-	m.PowerOn(t)
-}
-
-// PowerOn starts a machine that is off, as Reboot does.
-func (m *Machine) PowerOn(t testing.TB) {
-	t.Helper()
 	m.boot(t)
 	m.waitForBoot(t)
 }
@@ -138,6 +137,14 @@ func (m *Machine) CutPower(t testing.TB) {
 	t.Helper()
 	must(t, syscall.Kill(m.pid, syscall.SIGKILL))
 	<-m.off
+}
+
+// PowerOn starts the machine after CutPower. Its units may fail.
+func (m *Machine) PowerOn(t testing.TB) {
+	t.Helper()
+	m.boot(t)
+	m.waitForSystemd(t)
+	m.Run(t, "systemctl is-system-running --wait || true")
 }
 
 // CutNetwork takes the machine off the network until join is called, also across a reboot. The
