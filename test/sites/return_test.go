@@ -72,7 +72,7 @@ func (f *fire) awaitStopOfOldMasters() {
 	began := time.Now()
 	for _, m := range []*machine{f.a1, f.a2} {
 		harness.Await(f.t, "the master of "+m.name+" to stop", func() bool {
-			return m.processes["master"].hasSaid("this master serves no more")
+			return m.processes["master"].hasSaid("has stopped, as it was replaced")
 		})
 	}
 	f.t.Logf("both old masters have stopped %v after their start", roundTime(time.Since(began)))

@@ -53,7 +53,8 @@ func (d *diagnosis) checkLags() (out []status.Reason) {
 			lag = time.Duration(*m.Behind * float64(time.Second))
 		}
 		follows := m.Alive || (m.Unreachable && m.Behind != nil) // a full line delays new connections, too
-		if follows && m.Votes && lag > maxLag {
+		isNeeded := m.Votes || (m.Standby && m.Behind != nil)
+		if follows && isNeeded && lag > maxLag {
 			out = append(out, newReason(m.ID, status.Degraded,
 				fmt.Sprintf("%s is %s behind the leader", m.ID, units.RoughDuration(lag)),
 				"wait while it catches up; if it stays behind, its line or its disk is too slow for the rate of changes"))
