@@ -189,5 +189,8 @@ func testMasterCatchesUpOverThinLine(t *testing.T) {
 	}
 	writeMarker(t, "last", near...)
 	far, _ := start(t, configs[2])
-	harness.Await(t, "the far master to catch up", func() bool { return hasMarker(far, "last") })
+	harness.Await(t, "the far master to catch up", func() bool {
+		lag, isKnown := awaitLeading(t, near...).m.self.MeasureLag(far.self.ID)
+		return isKnown && lag == 0 && hasMarker(far, "last")
+	})
 }
