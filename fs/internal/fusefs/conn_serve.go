@@ -33,6 +33,7 @@ const (
 type conn struct {
 	fd           int      // of /dev/fuse
 	top          lcfs.Ino // the directory at the mount point
+	isLocal      bool     // see Config
 	log          *slog.Logger
 	do           func(*request) fuse.Status // handles a request; set by run
 	longSetxattr bool                       // as the kernel says in its first request
@@ -80,7 +81,7 @@ func newConn(fd int, cfg Config) (*conn, error) {
 		budget: newWaitBudget(limit), waitsForServers: cfg.WaitsForServers, mostReaders: int(limit / maxWrite / 2),
 		buffers: inBuffers{cfg.Shared, make(chan *inBuffer, spares)}, ended: make(chan struct{}),
 		spare: make(chan *request, spares), waiting: map[uint64]*call{}, lost: make(chan struct{}),
-		top: cmp.Or(cfg.Top, lcfs.RootIno)}, nil
+		top: cmp.Or(cfg.Top, lcfs.RootIno), isLocal: cfg.IsLocal}, nil
 }
 
 // nodeOf returns the kernel's number for an inode. The kernel calls the top of every mount 1, so
