@@ -166,8 +166,7 @@ func fatalCause(ctx context.Context) error {
 // and win elections, but could neither lead nor make a backup that opens.
 func (m *Master) prepareAuthority() error {
 	if err := m.authority.ReadSecrets(); lcfs.KindOf(err) == lcfs.Unauthenticated {
-		return lcfs.Errorf("open secrets", lcfs.Corrupt, "the file masters.key in %s is damaged, or of another cluster",
-			m.cfg.Dir).WithRemedy("copy it from another master, or restore a backup of the masters")
+		return datadir.BadKeyError(m.cfg.Dir)
 	}
 	if err := m.authority.RenewOwn(time.Now()); err != nil { // the other masters refuse an expired certificate
 		m.log.Warn("own certificate not renewed", "err", err)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,20 +18,27 @@ func testDamagedMastersKey(t *testing.T) {
 	c := testConfig(t)
 	_, stop := startNew(t, c)
 	stop()
-	flipBit := func() {
-		path := filepath.Join(c.Dir, "masters.key")
-		key := mustGet(os.ReadFile(path))
-		key[7] ^= 1
-		if err := os.WriteFile(path, key, 0o600); err != nil {
+	path := filepath.Join(c.Dir, "masters.key")
+	key := mustGet(os.ReadFile(path))
+	flipped := slices.Clone(key)
+	flipped[7] ^= 1
+	for name, damage := range map[string]func() error{
+		"flipped": func() error { return os.WriteFile(path, flipped, 0o600) },
+		"empty":   func() error { return os.WriteFile(path, nil, 0o600) },
+		"missing": func() error { return os.Remove(path) },
+	} {
+		if err := damage(); err != nil {
 			t.Fatal(err)
 		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		err := Run(ctx, c, func(*Master) {})
+		cancel()
+		if lcfs.KindOf(err) != lcfs.Corrupt || !strings.Contains(lcfs.RemedyOf(err), "another master") {
+			t.Errorf("with the key %s, the master ends with %v", name, err)
+		}
 	}
-	flipBit()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if err := Run(ctx, c, func(*Master) {}); lcfs.KindOf(err) != lcfs.Corrupt {
-		t.Errorf("the master ends with %v", err)
+	if err := os.WriteFile(path, key, 0o600); err != nil {
+		t.Fatal(err)
 	}
-	flipBit()
 	start(t, c)
 }

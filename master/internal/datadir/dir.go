@@ -177,14 +177,20 @@ func (d *Dir) load(id lcfs.ServerID) error {
 	}
 	d.Masters = strings.Fields(string(masters))
 	key, err := d.Read(keyFile)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if len(key) != len(d.Key) {
-		return lcfs.Errorf("read masters' key", lcfs.Corrupt, "%s has %d bytes, want %d", keyFile, len(key), len(d.Key))
+		return BadKeyError(d.Path)
 	}
 	d.Key = secrets.Key(key)
 	return nil
+}
+
+// BadKeyError returns the error for a directory without the right masters' key. Kinds: Corrupt.
+func BadKeyError(dir string) error {
+	return lcfs.Errorf("read masters' key", lcfs.Corrupt, "the file %s in %s is missing, damaged, or of another cluster",
+		keyFile, dir).WithRemedy("copy it from another master, or restore a backup of the masters")
 }
 
 // lockDir keeps other processes out until disk.Unlock.
