@@ -351,6 +351,7 @@ type fakeServer struct {
 	usage    atomic.Pointer[wire.Usage]    // what it says of its disks
 	mute     bool                          // says that once
 	doubted  atomic.Uint64                 // a chunk that it reports with each heartbeat
+	copyTime atomic.Int64                  // how long each copy takes
 	position *wire.LogPosition             // what it knows of the masters' log
 	stop     context.CancelFunc
 	sending  sync.Mutex // gRPC wants one sender at a time
@@ -470,6 +471,7 @@ func (s *fakeServer) handleOrders(stream grpc.BidiStreamingClient[wire.Report, w
 			r = &wire.Report{Id: o.Id, Body: &wire.Report_Finalized{Finalized: &wire.Finalized{Chunk: f.Chunk,
 				Epoch: f.Epoch, Length: f.Length, Root: f.Root}}}
 		case *wire.Order_Copy:
+			time.Sleep(time.Duration(s.copyTime.Load()))
 			f := b.Copy
 			r = &wire.Report{Id: o.Id, Body: &wire.Report_Finalized{Finalized: &wire.Finalized{Chunk: f.Chunk,
 				Epoch: f.Epoch, Length: f.Length, Root: f.Root}}}

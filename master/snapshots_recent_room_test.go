@@ -296,10 +296,18 @@ func TestSnapshotsOutlastOutage(t *testing.T) {
 		},
 		"hanging disk": func(c *crowdedCluster) {
 			newServer(c.t, c.m, "cs-2", 1).usage.Store(&wire.Usage{Capacity: 1 << 40, Free: 1 << 40, Resting: 1 << 40})
-			mustGet(dialOperator(c.t, c.m).Set(c.t.Context(), &wire.SetRequest{Values: map[string]string{"replicas": "2"}}))
+			c.setReplicas("2")
 			newServer(c.t, c.m, "cs-3", 1).usage.Store(&wire.Usage{Capacity: 1 << 40, Free: 1 << 40})
 			time.Sleep(2 * time.Second)
 			c.server.usage.Store(&wire.Usage{Capacity: crowdedDisk, Disks: 1})
+		},
+		"server beside two full ones": func(c *crowdedCluster) {
+			second := newServer(c.t, c.m, "cs-2", 1)
+			c.setReplicas("2")
+			time.Sleep(time.Minute)
+			newServer(c.t, c.m, "cs-3", 1).stop()
+			c.server.usage.Store(&wire.Usage{Capacity: crowdedDisk, Disks: 1})
+			second.usage.Store(&wire.Usage{Capacity: crowdedDisk, Disks: 1})
 		},
 		"server": func(c *crowdedCluster) {
 			newServer(c.t, c.m, "cs-2", 1).stop()
@@ -324,4 +332,56 @@ func TestSnapshotsOutlastOutage(t *testing.T) {
 			}
 		})
 	}
+}
+
+func (c *crowdedCluster) setReplicas(n string) {
+	mustGet(dialOperator(c.t, c.m).Set(c.t.Context(), &wire.SetRequest{Values: map[string]string{"replicas": n}}))
+}
+
+// TestSnapshotsDoNotGoInVain has a server that is too small, even without the snapshot.
+func TestSnapshotsDoNotGoInVain(t *testing.T) { inVirtualTime(t, testSnapshotsDoNotGoInVain) }
+
+func testSnapshotsDoNotGoInVain(t *testing.T) {
+	c := newCrowdedCluster(t)
+	c.keepIn(&state.TakeSnapshot{Name: "hourly", Scheduled: true})
+	c.mustWrite(c.first)
+	small := prepareServer(t, c.m, "cs-2")
+	small.usage.Store(&wire.Usage{Capacity: 100 << 20, Free: 10 << 20, Disks: 1})
+	small.attach(c.m, 1)
+	c.setReplicas("2")
+	time.Sleep(time.Minute)
+	if _, refusal := c.writePatiently(c.first, crowdedFile); refusal != lcfs.NoSpace {
+		t.Errorf("a write gets %v", refusal)
+	}
+	if !slices.Contains(snapshotNames(c.m), "hourly") {
+		t.Error("the hourly snapshot has gone")
+	}
+}
+
+// TestSnapshotsAwaitRecovery has a full server beside an empty replacement, which copies slowly.
+func TestSnapshotsAwaitRecovery(t *testing.T) { inVirtualTime(t, testSnapshotsAwaitRecovery) }
+
+func testSnapshotsAwaitRecovery(t *testing.T) {
+	c := newCrowdedCluster(t)
+	var removals []func()
+	for range 6 {
+		removals = append(removals, c.mustWrite(c.first))
+	}
+	mustGet(c.leader.settle(&state.TakeSnapshot{Name: "hourly", Scheduled: true}))
+	for _, remove := range removals {
+		remove()
+	}
+	replacement := newServer(t, c.m, "cs-2", 1)
+	replacement.stop()
+	c.server.usage.Store(&wire.Usage{Capacity: crowdedDisk, Disks: 1})
+	time.Sleep(time.Minute)
+	c.setReplicas("2")
+	isGone := func() bool { return !slices.Contains(snapshotNames(c.m), "hourly") }
+	replacement.copyTime.Store(int64(15 * time.Second))
+	replacement.attach(c.m, 2)
+	time.Sleep(100 * time.Second) // for six chunks
+	if isGone() {
+		t.Fatal("the hourly snapshot has gone during the recovery")
+	}
+	harness.Await(t, "the snapshot to go, as the server stays full", isGone)
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"lcfs/internal/status"
 	"lcfs/test/cluster"
 )
 
@@ -86,6 +87,41 @@ func TestOneFullServer(t *testing.T) {
 	}
 	w.Must(w.Write("safe/after", size, 0, nil))
 	w.Whole()
+	w.ReadAll()
+}
+
+// TestOutageCostsNoSnapshot lets the repairs of an outage and a program fill the other servers. The
+// snapshot alone has half of the data.
+func TestOutageCostsNoSnapshot(t *testing.T) {
+	data := t.TempDir()
+	for i := range 3 {
+		SmallDisk(t, filepath.Join(data, "data", Server(i)), "700m")
+	}
+	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2, Data: data})
+	w.ExpectLoss(t, "mount-1") // of the file that does not fit
+	remove := func(name string) {
+		w.Must(os.Remove(filepath.Join(w.Mounts[0], name)))
+		delete(w.Sums, name)
+	}
+	w.Must(w.Write("old", 250<<20, 0, nil))
+	w.End("master-1") // the next term soon takes the first snapshot
+	w.Up(t)
+	w.AwaitStatus("a snapshot", func(s *status.Cluster) bool { return s.Snapshots.Total > 0 })
+	remove("old")
+	w.Must(w.Write("new", 250<<20, 0, nil))
+
+	w.Kill(t, Server(0))
+	w.AwaitStatus("a dead server", func(s *status.Cluster) bool { return s.Health == status.Degraded })
+	w.Whole()
+	if err := w.Write("too much", 300<<20, 0, nil); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("a file that needs the snapshot's room gets %v", err)
+	}
+	remove("too much")
+	w.Up(t)
+	w.Whole()
+	w.Must(w.Write("after", 8<<20, 0, nil))
+	w.AwaitStatus("its end", func(s *status.Cluster) bool { return s.Health == status.Healthy })
+	w.AwaitStatus("the snapshot", func(s *status.Cluster) bool { return s.Snapshots.Yielded == 0 })
 	w.ReadAll()
 }
 

@@ -22,7 +22,8 @@
 //     mount to merge chunks that are too small to become shards.
 //   - freespace.go has snapshots dropped when disks run full. freespace_demand.go decides whether
 //     programs should wait for space; freespace_status.go reports the space that is left.
-//     freespace_share.go divides the disks among the volumes.
+//     freespace_share.go divides the disks among the volumes. freespace_recovery.go says whether
+//     the cluster still recovers from an outage.
 //   - backuphold.go ends the holds of backups when they are old or disks run full, and releases
 //     chunks.
 //   - scrub.go has all replicas read back from the disks.

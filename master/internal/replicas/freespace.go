@@ -1,6 +1,8 @@
 package replicas
 
 import (
+	"time"
+
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
@@ -48,9 +50,6 @@ type roomCount struct {
 
 func (c roomCount) isShort() bool { return c.full > 0 && c.roomy < c.needed }
 
-// awaitsReturn reports whether the servers and disks that are away could end the shortage.
-func (c roomCount) awaitsReturn() bool { return c.roomy < c.needed && c.roomy+c.impaired >= c.needed }
-
 func (m *Manager) countRoom(margin func(capacity uint64) int64) roomCount {
 	known, draining := m.servers.ListServers(), m.Draining()
 	c, present := roomCount{needed: m.serversNeeded()}, map[lcfs.ServerID]bool{}
@@ -80,13 +79,16 @@ func (m *Manager) countRoom(margin func(capacity uint64) int64) roomCount {
 			}
 		}
 	})
+	if c.impaired > 0 {
+		m.recovery.begin(time.Now())
+	}
 	c.needed = min(c.needed, servers)
 	return c
 }
 
-// yieldSnapshots answers a refused write. The history of weeks does not go for a reboot.
+// yieldSnapshots answers a refused write. The history of weeks does not go for an outage.
 func (m *Manager) yieldSnapshots() bool {
-	if m.countRoom(wantedSpareBytes).awaitsReturn() {
+	if m.countRoom(wantedSpareBytes).impaired > 0 {
 		return m.snapshots.YieldRecent()
 	}
 	return m.snapshots.Yield()
@@ -101,6 +103,9 @@ func (m *Manager) Erasing() (yes bool) {
 	}
 	return yes
 }
+
+// Unrepaired returns the bytes that repair will copy as soon as it finds room.
+func (m *Manager) Unrepaired() int64 { return m.Backlog().copyable }
 
 // Pinned returns the bytes of garbage in chunks that would be worth compacting without the
 // scheduled snapshots: see snapshotPins.

@@ -89,6 +89,7 @@ type Manager struct {
 	origins  sync.Map               // for each chunk that balance moves: the server that is to lose its replica
 	surveyed atomic.Pointer[survey] // see recentSurvey
 	rate     copyRate
+	recovery recovery
 	trimming sync.Map // the chunks that a trimmer works on
 	proving  sync.Map // for each server: a channel with a token for each proof under way
 
@@ -109,6 +110,7 @@ func New(t *term.Term, servers Servers, copied *atomic.Uint64, cfg Config) *Mana
 	m := &Manager{cfg: cfg, term: t, log: t.Log, servers: servers, trims: make(trimQueue, maxTrims),
 		rate: copyRate{copied: copied}, urgent: map[lcfs.ChunkID]struct{}{}}
 	m.backlog.Store(newBacklog())
+	m.recovery.begin(time.Now())
 	m.balanced.Store(&Balance{Setting: clustersetting.Balance.DefaultValue()})
 	m.repair, m.compactor, m.converter = newRepairer(m), newCompactor(m), newConverter(m)
 	m.holds, m.lostSearch = newHoldReleaser(m), &lostChunkSearch{m: m, due: make(chan struct{}, 1)}

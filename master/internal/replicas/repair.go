@@ -240,6 +240,7 @@ func (r *repairer) startNeededCopies(c *state.Chunk) WaitReason {
 		} else if w != nil {
 			delete(r.short, c.ID)
 			r.m.noteRepaired(c, &r.survey)
+			r.m.recovery.noteStep(time.Now())
 		}
 		if step.Need == placement.Trimming {
 			r.pending++ // the trimmer may drop the offer

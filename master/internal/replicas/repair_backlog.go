@@ -44,6 +44,7 @@ type Backlog struct {
 
 	unreadable uint64 // chunks that cannot be read, and do not wait for Compare
 	unneeded   uint64 // of those: the held ones, which Chunks and Waits leave out
+	copyable   int64  // the part of Bytes whose chunks can be read
 }
 
 func newBacklog() *Backlog {
@@ -64,7 +65,8 @@ func (b *Backlog) addIfShort(r *repairer, c *state.Chunk, why WaitReason) {
 	if c.State != state.ChunkClosed || lacks <= 0 {
 		return
 	}
-	if why != Compare && !r.canRead(c) {
+	isReadable := r.canRead(c)
+	if why != Compare && !isReadable {
 		if b.unreadable++; c.Live > 0 {
 			b.Harmed[c.Volume] = true
 		}
@@ -87,6 +89,9 @@ func (b *Backlog) addIfShort(r *repairer, c *state.Chunk, why WaitReason) {
 	}
 	b.Chunks++
 	b.Bytes += int64(lacks) * size
+	if isReadable {
+		b.copyable += int64(lacks) * size
+	}
 	b.Waits[why]++
 	// blame the newest replicas; the servers of older ones may have been dead for long
 	slices.SortFunc(dead, func(x, y state.Replica) int { return cmp.Compare(y.Epoch, x.Epoch) })

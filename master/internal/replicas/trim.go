@@ -3,6 +3,7 @@ package replicas
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
@@ -62,9 +63,13 @@ func (m *Manager) trimChunk(id lcfs.ChunkID) error {
 		return nil // the state would refuse; the next scan offers the chunk again
 	}
 	step := now.planStep(&c, placement.Facts{From: m.moveSource(id), NeedOnly: true})
-	if step.Need == placement.Trimming {
-		return m.eraseSurplus(&c, step.Server, &now)
+	if step.Need != placement.Trimming {
+		return nil
 	}
+	if err := m.eraseSurplus(&c, step.Server, &now); err != nil {
+		return err
+	}
+	m.recovery.noteStep(time.Now())
 	return nil
 }
 

@@ -12,6 +12,8 @@
 //   - Full disks cost no protected snapshot (protect.go): writers get NoSpace instead. The schedule
 //     spares them, too, as far as the limit allows. Otherwise it would drop the last good snapshot
 //     a day after the damage. Protection follows from the state alone, without a clock.
+//   - Full chunkservers cost no scheduled snapshot while a server or disk is away, while the
+//     cluster recovers from that, or if repairs would take all the room of the snapshots.
 //   - A snapshot from before a restore does not go merely to keep spare room.
 //   - Only a person deletes a manual snapshot. That of a clean-up never yields either, but it
 //     expires by the clock (cleanup.go).

@@ -31,6 +31,10 @@ type Room interface {
 	IsCrowded() bool
 	// Erasing reports whether chunkservers still have replicas to erase.
 	Erasing() bool
+	// IsRecovering reports whether full chunkservers may yet get room after an outage.
+	IsRecovering() bool
+	// Unrepaired returns the bytes that repair will copy as soon as it finds room.
+	Unrepaired() int64
 	// Refilling reports whether lost chunks are coming back, or wait for that. They take more room
 	// at first, and dropping a snapshot does not free its lost bytes.
 	Refilling() bool
@@ -98,7 +102,8 @@ func (m *Manager) sinceFreed() time.Duration {
 
 // wouldDroppingFreeEnough reports whether enough space becomes free when all snapshots go that
 // may yield and are not protected, or are already dropped. Bytes are charged to the newest
-// snapshot that holds them, so bytes charged to the other snapshots stay.
+// snapshot that holds them, so bytes charged to the other snapshots stay. Repairs take their room
+// before programs get any.
 func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
 	bytes, some, protected := int64(0), false, m.listProtected()
 	if len(protected) == 0 { // the newest snapshot pins this garbage, too
@@ -110,7 +115,7 @@ func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
 			bytes, some = bytes+s.Bytes, true
 		}
 	}
-	return some && bytes >= worthwhile
+	return some && bytes-m.Room.Unrepaired() >= worthwhile
 }
 
 // CountYielding counts the scheduled snapshots that may be dropped if the chunkservers run full,
@@ -155,7 +160,8 @@ func (m *Manager) makeRoom(now time.Time) error {
 	}
 	_, all := m.readScheduleAndSnapshots()
 	isLongFull := full && now.Sub(m.short) >= fullFor
-	isWorthwhile := m.wouldDroppingFreeEnough(all) && !m.isRoomComing(now.Sub(m.short))
+	mustWait := m.Room.IsRecovering() || m.isRoomComing(now.Sub(m.short))
+	isWorthwhile := m.wouldDroppingFreeEnough(all) && !mustWait
 	if !isLongFull && !isWorthwhile {
 		return nil
 	}

@@ -15,6 +15,8 @@ type lowRoom struct{ refilling bool }
 func (lowRoom) LowOnSpace() bool     { return true }
 func (lowRoom) IsCrowded() bool      { return true }
 func (lowRoom) Erasing() bool        { return false }
+func (lowRoom) IsRecovering() bool   { return false }
+func (lowRoom) Unrepaired() int64    { return 0 }
 func (lowRoom) Pinned() int64        { return 0 }
 func (lowRoom) RecentGarbage() int64 { return 0 }
 func (r lowRoom) Refilling() bool    { return r.refilling }
