@@ -294,6 +294,13 @@ func TestSnapshotsOutlastOutage(t *testing.T) {
 		"large disk": func(c *crowdedCluster) {
 			c.server.usage.Store(&wire.Usage{Capacity: 1 << 30, Disks: 2, Sick: failed})
 		},
+		"disk of a server with room": func(c *crowdedCluster) {
+			second := newServer(c.t, c.m, "cs-2", 1)
+			c.setReplicas("2")
+			time.Sleep(time.Minute)
+			second.usage.Store(&wire.Usage{Capacity: 1 << 40, Free: 1 << 40, Disks: 2, Sick: failed})
+			c.server.usage.Store(&wire.Usage{Capacity: crowdedDisk, Disks: 1})
+		},
 		"hanging disk": func(c *crowdedCluster) {
 			newServer(c.t, c.m, "cs-2", 1).usage.Store(&wire.Usage{Capacity: 1 << 40, Free: 1 << 40, Resting: 1 << 40})
 			c.setReplicas("2")

@@ -45,7 +45,7 @@ func (m *Manager) isTight() bool { return m.countRoom(wantedSpareBytes).isShort(
 // roomCount counts chunkservers by their room.
 type roomCount struct {
 	needed, roomy, full int
-	impaired            int // away, failing, or full beside a failed disk
+	impaired            int // away, failing, or with a failed disk
 }
 
 func (c roomCount) isShort() bool { return c.full > 0 && c.roomy < c.needed }
@@ -56,13 +56,15 @@ func (m *Manager) countRoom(margin func(capacity uint64) int64) roomCount {
 	for _, s := range m.Candidates() {
 		u := known[s.ID].Usage
 		present[s.ID] = s.Doubt < placement.Shunned
-		switch {
-		case !present[s.ID]:
-		case u == nil || s.Free >= margin(u.Capacity):
+		if !present[s.ID] {
+			continue
+		}
+		if s.LacksDisk {
+			c.impaired++
+		}
+		if u == nil || s.Free >= margin(u.Capacity) {
 			c.roomy++
-		case s.LacksDisk:
-			c.full, c.impaired = c.full+1, c.impaired+1
-		default:
+		} else {
 			c.full++
 		}
 	}
