@@ -131,13 +131,13 @@ func (n *neighbours) runJob(job runaway, commit func()) {
 		return writeSynced(n.ci+"/job/probe", make([]byte, mib))
 	})
 	ended := make(chan string, 1)
+	steps := 0
 	go func() {
 		var err error
-		i := 0
-		for ; i < job.most && err == nil; i++ {
-			err = job.step(i)
+		for ; steps < job.most && err == nil; steps++ {
+			err = job.step(steps)
 		}
-		ended <- fmt.Sprintf("the job with %s ends after %d steps with %v", job.name, i, err)
+		ended <- fmt.Sprintf("the job with %s ends after %d steps with %v", job.name, steps, err)
 	}()
 	var said []byte
 	isNamed := false
@@ -157,7 +157,15 @@ func (n *neighbours) runJob(job runaway, commit func()) {
 		time.Sleep(500 * time.Millisecond) // leaves the processors to the job
 	}
 	n.Log(<-ended)
-	cluster.Wait(n, "the status to blame the job with "+job.name, look)
+	cluster.Wait(n, "the status to blame the job with "+job.name, func() error {
+		err := look()
+		// The first refusal may come early, as unsaved and deleted rows count for a while.
+		if err != nil && steps < job.most {
+			n.Logf("step %d ends with %v", steps, job.step(steps))
+			steps++
+		}
+		return err
+	})
 	commit()
 	points, _ := filepath.Glob(n.Dir + "/again-*") // the pattern is valid
 	for _, point := range points {
