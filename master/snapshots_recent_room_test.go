@@ -316,6 +316,7 @@ func TestSnapshotsOutlastOutage(t *testing.T) {
 			c.server.usage.Store(&wire.Usage{Capacity: crowdedDisk, Disks: 1})
 			second.usage.Store(&wire.Usage{Capacity: crowdedDisk, Disks: 1})
 		},
+		"server that is being replaced": (*crowdedCluster).removeDeadServer,
 		"server": func(c *crowdedCluster) {
 			newServer(c.t, c.m, "cs-2", 1).stop()
 			c.server.usage.Store(&wire.Usage{Capacity: crowdedDisk, Disks: 1})
@@ -341,6 +342,14 @@ func TestSnapshotsOutlastOutage(t *testing.T) {
 	}
 }
 
+// removeDeadServer takes the first step of a replacement, beside a full server.
+func (c *crowdedCluster) removeDeadServer() {
+	newServer(c.t, c.m, "cs-2", 1).stop()
+	c.server.usage.Store(&wire.Usage{Capacity: crowdedDisk, Disks: 1})
+	time.Sleep(time.Minute)
+	mustGet(c.leader.admin.Remove(c.t.Context(), "cs-2", false))
+}
+
 func (c *crowdedCluster) setReplicas(n string) {
 	mustGet(dialOperator(c.t, c.m).Set(c.t.Context(), &wire.SetRequest{Values: map[string]string{"replicas": n}}))
 }
@@ -362,6 +371,9 @@ func testSnapshotsDoNotGoInVain(t *testing.T) {
 	}
 	if !slices.Contains(snapshotNames(c.m), "hourly") {
 		t.Error("the hourly snapshot has gone")
+	}
+	if n, _ := c.leader.snapshots.CountYielding(); n == 0 {
+		t.Error("the forecast for a refill counts no snapshot that may go")
 	}
 }
 

@@ -36,7 +36,7 @@ func (m *Manager) IsCrowded() bool {
 // no outage may be the cause. In an outage, repairs fill the other servers.
 func (m *Manager) lacksMargin(margin func(capacity uint64) int64) bool {
 	c := m.countRoom(margin)
-	return c.isShort() && c.impaired == 0
+	return c.isShort() && !c.isOutage
 }
 
 // isTight is LowOnSpace for compaction, which loses nothing, and so also helps in an outage.
@@ -45,7 +45,7 @@ func (m *Manager) isTight() bool { return m.countRoom(wantedSpareBytes).isShort(
 // roomCount counts chunkservers by their room.
 type roomCount struct {
 	needed, roomy, full int
-	impaired            int // away, failing, or with a failed disk
+	isOutage            bool // a server is away, failing, with a failed disk, or awaits its replacement
 }
 
 func (c roomCount) isShort() bool { return c.full > 0 && c.roomy < c.needed }
@@ -53,14 +53,15 @@ func (c roomCount) isShort() bool { return c.full > 0 && c.roomy < c.needed }
 func (m *Manager) countRoom(margin func(capacity uint64) int64) roomCount {
 	known, draining := m.servers.ListServers(), m.Draining()
 	c, present := roomCount{needed: m.serversNeeded()}, map[lcfs.ServerID]bool{}
+	streams, isImpaired := m.servers.Streams(), false
 	for _, s := range m.Candidates() {
 		u := known[s.ID].Usage
 		present[s.ID] = s.Doubt < placement.Shunned
 		if !present[s.ID] {
 			continue
 		}
-		if s.LacksDisk {
-			c.impaired++
+		if s.LacksDisk || streams[s.ID] == nil {
+			isImpaired = true
 		}
 		if u == nil || s.Free >= margin(u.Capacity) {
 			c.roomy++
@@ -77,20 +78,18 @@ func (m *Manager) countRoom(margin func(capacity uint64) int64) roomCount {
 			}
 			servers++
 			if !present[row.ID] {
-				c.impaired++
+				isImpaired = true
 			}
 		}
 	})
-	if c.impaired > 0 {
-		m.recovery.begin(time.Now())
-	}
+	c.isOutage = m.recovery.noteServers(time.Now(), servers, isImpaired)
 	c.needed = min(c.needed, servers)
 	return c
 }
 
 // yieldSnapshots answers a refused write. The history of weeks does not go for an outage.
 func (m *Manager) yieldSnapshots() bool {
-	if m.countRoom(wantedSpareBytes).impaired > 0 {
+	if m.countRoom(wantedSpareBytes).isOutage {
 		return m.snapshots.YieldRecent()
 	}
 	return m.snapshots.Yield()

@@ -1,33 +1,64 @@
 package replicas
 
 import (
-	"sync/atomic"
+	"sync"
 	"time"
 )
 
-// recoveryGap is the longest pause between two steps of a recovery.
-const recoveryGap = 30 * time.Second
+const (
+	// recoveryGap is the longest pause between two steps of a recovery.
+	recoveryGap = 30 * time.Second
+	// replaceWithin is how long an outage goes on after its server has left without a replacement.
+	// The manual has the dead server removed first.
+	replaceWithin = time.Hour
+)
 
-// recovery is the time after an outage in which chunks find their places again. The outage's
+// recovery is the time of an outage, and that in which chunks find their places again. The outage's
 // repairs have filled the other servers. The remaining repairs, trimming and rebalancing undo that.
 // A term begins with a recovery, because the last leader may have been in one.
-type recovery struct{ last atomic.Pointer[time.Time] }
-
-func (r *recovery) begin(now time.Time) { r.last.Store(&now) }
-
-func (r *recovery) isRunning(now time.Time) bool {
-	last := r.last.Load()
-	return last != nil && now.Sub(*last) < recoveryGap
+type recovery struct {
+	mu       sync.Mutex
+	lastStep time.Time
+	lastAway time.Time // when a member or its disk was last away
+	members  int       // the chunkservers of the cluster
+	hadMost  int       // the most members since the outage began
 }
 
-// noteStep records that a chunk was repaired or trimmed. That prolongs a recovery, but begins none.
+// noteServers records the number of chunkservers, and whether one is impaired. It reports whether
+// there is an outage.
+func (r *recovery) noteServers(now time.Time, members int, isImpaired bool) (isOutage bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.members = members
+	if now.Sub(r.lastAway) >= replaceWithin {
+		r.hadMost = 0
+	}
+	if isImpaired {
+		r.lastAway, r.hadMost = now, max(r.hadMost, members)
+	}
+	isOutage = isImpaired || members < r.hadMost
+	if isOutage {
+		r.lastStep = now
+	} else {
+		r.hadMost = 0
+	}
+	return isOutage
+}
+
+// noteStep records a repaired or trimmed chunk. That prolongs a recovery, but begins none.
 func (r *recovery) noteStep(now time.Time) {
-	if r.isRunning(now) {
-		r.last.Store(&now)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now.Sub(r.lastStep) < recoveryGap {
+		r.lastStep = now
 	}
 }
 
-// IsRecovering reports whether full chunkservers may yet get room from a recovery.
+// IsRecovering reports whether full chunkservers may yet get room from a recovery. A lone
+// chunkserver has no other to move chunks to.
 func (m *Manager) IsRecovering() bool {
-	return m.recovery.isRunning(time.Now()) && len(m.servers.Streams()) > 1
+	r := &m.recovery
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Since(r.lastStep) < recoveryGap && r.members > 1
 }

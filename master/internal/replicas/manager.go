@@ -110,7 +110,7 @@ func New(t *term.Term, servers Servers, copied *atomic.Uint64, cfg Config) *Mana
 	m := &Manager{cfg: cfg, term: t, log: t.Log, servers: servers, trims: make(trimQueue, maxTrims),
 		rate: copyRate{copied: copied}, urgent: map[lcfs.ChunkID]struct{}{}}
 	m.backlog.Store(newBacklog())
-	m.recovery.begin(time.Now())
+	m.recovery.lastStep = time.Now()
 	m.balanced.Store(&Balance{Setting: clustersetting.Balance.DefaultValue()})
 	m.repair, m.compactor, m.converter = newRepairer(m), newCompactor(m), newConverter(m)
 	m.holds, m.lostSearch = newHoldReleaser(m), &lostChunkSearch{m: m, due: make(chan struct{}, 1)}

@@ -63,13 +63,9 @@ func (m *Manager) trimChunk(id lcfs.ChunkID) error {
 		return nil // the state would refuse; the next scan offers the chunk again
 	}
 	step := now.planStep(&c, placement.Facts{From: m.moveSource(id), NeedOnly: true})
-	if step.Need != placement.Trimming {
-		return nil
+	if step.Need == placement.Trimming {
+		return m.eraseSurplus(&c, step.Server, &now)
 	}
-	if err := m.eraseSurplus(&c, step.Server, &now); err != nil {
-		return err
-	}
-	m.recovery.noteStep(time.Now())
 	return nil
 }
 
@@ -96,6 +92,9 @@ func (m *Manager) eraseSurplus(c *state.Chunk, id lcfs.ServerID, now *survey) er
 		cmd = erase
 	}
 	_, err = m.term.Propose(cmd)
+	if err == nil {
+		m.recovery.noteStep(time.Now())
+	}
 	m.term.Wake()
 	return err
 }

@@ -100,11 +100,16 @@ func (m *Manager) sinceFreed() time.Duration {
 	return time.Since(m.began) - time.Duration(m.freed.Load())
 }
 
-// wouldDroppingFreeEnough reports whether enough space becomes free when all snapshots go that
-// may yield and are not protected, or are already dropped. Bytes are charged to the newest
-// snapshot that holds them, so bytes charged to the other snapshots stay. Repairs take their room
-// before programs get any.
+// wouldDroppingFreeEnough reports whether dropping snapshots gives programs the room of a chunk.
+// Repairs take their room before programs get any.
 func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
+	return m.sumYieldingBytes(all)-m.Room.Unrepaired() >= worthwhile
+}
+
+// sumYieldingBytes returns the space that becomes free when all snapshots go that may yield and are
+// not protected, or are already dropped. Bytes are charged to the newest snapshot that holds them,
+// so bytes charged to the other snapshots stay.
+func (m *Manager) sumYieldingBytes(all []state.Snapshot) int64 {
 	bytes, some, protected := int64(0), false, m.listProtected()
 	if len(protected) == 0 { // the newest snapshot pins this garbage, too
 		bytes = m.Room.Pinned()
@@ -115,14 +120,17 @@ func (m *Manager) wouldDroppingFreeEnough(all []state.Snapshot) bool {
 			bytes, some = bytes+s.Bytes, true
 		}
 	}
-	return some && bytes-m.Room.Unrepaired() >= worthwhile
+	if !some {
+		return 0
+	}
+	return bytes
 }
 
 // CountYielding counts the scheduled snapshots that may be dropped if the chunkservers run full,
 // and the restored ones among them.
 func (m *Manager) CountYielding() (n, restored int) {
 	_, all := m.readScheduleAndSnapshots()
-	if !m.wouldDroppingFreeEnough(all) {
+	if m.sumYieldingBytes(all) < worthwhile {
 		return 0, 0
 	}
 	protected := m.listProtected()
