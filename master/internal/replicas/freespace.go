@@ -69,21 +69,25 @@ func (m *Manager) countRoom(margin func(capacity uint64) int64) roomCount {
 			c.full++
 		}
 	}
-	servers := 0
+	members, staying := 0, 0
 	m.term.View(func(v *state.View) {
 		for _, row := range v.Servers() {
 			isMember := row.State == state.ServerAlive || row.State == state.ServerDead
-			if row.Role != lcfs.RoleChunkserver || !isMember || row.ID == draining {
+			if row.Role != lcfs.RoleChunkserver || !isMember {
 				continue
 			}
-			servers++
+			members++
+			if row.ID == draining {
+				continue
+			}
+			staying++
 			if !present[row.ID] {
 				isImpaired = true
 			}
 		}
 	})
-	c.isOutage = m.recovery.noteServers(time.Now(), servers, isImpaired)
-	c.needed = min(c.needed, servers)
+	c.isOutage = m.recovery.noteServers(time.Now(), members, isImpaired)
+	c.needed = min(c.needed, staying)
 	return c
 }
 

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"cmp"
 	"sync"
 	"time"
 )
@@ -8,8 +9,8 @@ import (
 const (
 	// recoveryGap is the longest pause between two steps of a recovery.
 	recoveryGap = 30 * time.Second
-	// replaceWithin is how long an outage goes on after its server has left without a replacement.
-	// The manual has the dead server removed first.
+	// replaceWithin is how long an outage goes on if its server is removed and not replaced.
+	// The manual has the dead server removed first. A drain ends the outage at once.
 	replaceWithin = time.Hour
 )
 
@@ -21,7 +22,7 @@ type recovery struct {
 	lastStep time.Time
 	lastAway time.Time // when a member or its disk was last away
 	members  int       // the chunkservers of the cluster
-	hadMost  int       // the most members since the outage began
+	before   int       // the members when the outage began, or 0
 }
 
 // noteServers records the number of chunkservers, and whether one is impaired. It reports whether
@@ -31,16 +32,16 @@ func (r *recovery) noteServers(now time.Time, members int, isImpaired bool) (isO
 	defer r.mu.Unlock()
 	r.members = members
 	if now.Sub(r.lastAway) >= replaceWithin {
-		r.hadMost = 0
+		r.before = 0
 	}
 	if isImpaired {
-		r.lastAway, r.hadMost = now, max(r.hadMost, members)
+		r.lastAway, r.before = now, cmp.Or(r.before, members)
 	}
-	isOutage = isImpaired || members < r.hadMost
+	isOutage = isImpaired || members < r.before
 	if isOutage {
 		r.lastStep = now
 	} else {
-		r.hadMost = 0
+		r.before = 0
 	}
 	return isOutage
 }

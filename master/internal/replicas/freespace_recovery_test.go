@@ -23,6 +23,9 @@ func TestOutageAwaitsReplacement(t *testing.T) {
 		{"both are replaced", time.Minute, 4, false, false},
 		{"one is drained afterwards", time.Minute, 3, false, false},
 		{"one dies", time.Minute, 3, true, true},
+		{"its replacement comes first", time.Minute, 4, true, true},
+		{"the dead one goes", time.Minute, 3, false, false},
+		{"another one dies", time.Minute, 3, true, true},
 		{"it is removed", 59 * time.Minute, 2, false, true},
 		{"no replacement comes", time.Minute, 2, false, false},
 	} {

@@ -63,9 +63,13 @@ func (m *Manager) trimChunk(id lcfs.ChunkID) error {
 		return nil // the state would refuse; the next scan offers the chunk again
 	}
 	step := now.planStep(&c, placement.Facts{From: m.moveSource(id), NeedOnly: true})
-	if step.Need == placement.Trimming {
-		return m.eraseSurplus(&c, step.Server, &now)
+	if step.Need != placement.Trimming {
+		return nil
 	}
+	if err := m.eraseSurplus(&c, step.Server, &now); err != nil {
+		return err
+	}
+	m.recovery.noteStep(time.Now())
 	return nil
 }
 
@@ -92,9 +96,6 @@ func (m *Manager) eraseSurplus(c *state.Chunk, id lcfs.ServerID, now *survey) er
 		cmd = erase
 	}
 	_, err = m.term.Propose(cmd)
-	if err == nil {
-		m.recovery.noteStep(time.Now())
-	}
 	m.term.Wake()
 	return err
 }
