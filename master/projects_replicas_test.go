@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"lcfs/internal/status"
+	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -163,4 +165,24 @@ func testProjectShards(t *testing.T) {
 	w.share(id, shared)
 	coded(shared, 2, "1 2 3 4")
 	coded(plain, 1, "1 2 3 4")
+}
+
+// TestOpenChunkLetsCodingRun: repair leaves an open chunk with too few replicas alone for a while.
+// Programs that move new files into a project make such chunks all the time.
+func TestOpenChunkLetsCodingRun(t *testing.T) { inVirtualTime(t, testOpenChunkLetsCodingRun) }
+
+func testOpenChunkLetsCodingRun(t *testing.T) {
+	w := newProjectCluster(t, 4)
+	id := w.mount.makeProjectDirs(1)[0]
+	w.ask(id, 3)
+	large := w.write(codedSize, true)
+	time.Sleep(time.Second) // repair closes a chunk at once if a server has come since its opening
+	open := w.write(1000, false)
+	w.share(id, open)
+	w.setCoding("on", "0s")
+	time.Sleep(replicas.ThinLife / 2)
+	if c := w.row(open); c.State != state.ChunkOpen || w.form(large) != "1 2 3" {
+		t.Errorf("beside the chunk %+v, the large one has the form %q", c, w.form(large))
+	}
+	w.awaitForm(open, "0 0 0")
 }

@@ -93,7 +93,8 @@ func (b *balancer) runRound() *Balance {
 }
 
 // isRepairing reports whether repair has chunks that it can work on. If repair is stuck for lack of
-// room, moving other chunks may make some.
+// room, moving other chunks may make some. Repair copies no open chunk, and a busy cluster may
+// always have one with too few replicas.
 func (m *Manager) isRepairing() bool {
 	var under uint64
 	servers := len(m.servers.Streams()) // a project that asks for more holds up no other chunks
@@ -101,7 +102,8 @@ func (m *Manager) isRepairing() bool {
 		n := v.CountChunks()
 		under, _ = n.CountUneven(max(servers, int(m.term.Cluster().Settings.Replicas)))
 	})
-	return under > m.Backlog().Stuck()
+	backlog := m.Backlog()
+	return under > backlog.Stuck()+backlog.open
 }
 
 // listServerFills returns the servers that chunks can move between. It returns nil if they are

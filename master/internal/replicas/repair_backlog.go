@@ -44,6 +44,7 @@ type Backlog struct {
 
 	unreadable uint64 // chunks that cannot be read, and do not wait for Compare
 	unneeded   uint64 // of those: the held ones, which Chunks and Waits leave out
+	open       uint64 // open chunks with too few replicas, which wait for ThinLife
 	copyable   int64  // the part of Bytes whose chunks can be read
 }
 
@@ -59,9 +60,13 @@ func (b *Backlog) Stuck() uint64 {
 // Backlog returns the repairs still to do.
 func (m *Manager) Backlog() *Backlog { return m.backlog.Load() }
 
-// addIfShort adds a chunk to the backlog if it is closed and its margin is too low.
+// addIfShort adds a chunk to the backlog if its margin is too low. Of open chunks it keeps only the
+// number.
 func (b *Backlog) addIfShort(r *repairer, c *state.Chunk, why WaitReason) {
 	lacks := r.With(c.Rule()).Wanted - 1 - c.Margin(r.Counts)
+	if c.State == state.ChunkOpen && lacks > 0 {
+		b.open++
+	}
 	if c.State != state.ChunkClosed || lacks <= 0 {
 		return
 	}
