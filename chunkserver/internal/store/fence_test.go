@@ -22,14 +22,18 @@ func TestFence(t *testing.T) {
 	if h.Boot() <= boot {
 		t.Errorf("boot %d after %d", h.Boot(), boot)
 	}
-	tmp := h.disks[0].path("tmp")
-	check(t, os.Rename(tmp, tmp+"-away"))
-	wantKind(t, "leader that cannot be noted", h.AcceptLeader(Leader{Incarnation: 3, Term: 1}), lcfs.NotFound)
+	// A directory blocks only this file. Without tmp the disk would fail at some moment, and from
+	// then on a leader is only remembered.
+	blocked := h.disks[0].path(fenceFile)
+	check(t, os.Remove(blocked))
+	check(t, os.Mkdir(blocked, 0o700))
+	if h.AcceptLeader(Leader{Incarnation: 3, Term: 1}) == nil {
+		t.Error("accepted a leader that cannot be noted")
+	}
 	if got := h.NewestLeader(); got.Incarnation != 2 {
-		// soon the disk counts as failed, and then a leader is only remembered
 		t.Errorf("obeyed %+v", got)
 	}
-	check(t, os.Rename(tmp+"-away", tmp))
+	check(t, os.Remove(blocked))
 	check(t, h.AcceptLeader(Leader{Incarnation: 2, Term: 1}))
 }
 
