@@ -27,9 +27,7 @@ func TestFence(t *testing.T) {
 	blocked := h.disks[0].path(fenceFile)
 	check(t, os.Remove(blocked))
 	check(t, os.Mkdir(blocked, 0o700))
-	if h.AcceptLeader(Leader{Incarnation: 3, Term: 1}) == nil {
-		t.Error("accepted a leader that cannot be noted")
-	}
+	wantKind(t, "leader that cannot be noted", h.AcceptLeader(Leader{Incarnation: 3, Term: 1}), lcfs.Exist)
 	if got := h.NewestLeader(); got.Incarnation != 2 {
 		t.Errorf("obeyed %+v", got)
 	}
