@@ -122,6 +122,23 @@ func (h *zoneHistory) runOutage(servers []int) {
 		h.start(i)
 	}
 	h.awaitState(servers, state.ServerAlive)
+	if len(servers) > 1 {
+		h.excuseEarlyCopies()
+	}
+}
+
+// excuseEarlyCopies excuses the copies that began while a zone was returning. The first server that
+// is back offers a second zone to chunks whose holder there is still away. Later copies have no
+// such cause.
+func (h *zoneHistory) excuseEarlyCopies() {
+	time.Sleep(10 * time.Millisecond) // for the copies under way
+	synctest.Wait()
+	for id, holders := range h.readHolders() {
+		isNew := func(i int) bool { return !slices.Contains(h.holders[id], i) }
+		if slices.ContainsFunc(holders, isNew) {
+			h.exposed[id] = max(1, h.exposed[id])
+		}
+	}
 }
 
 // replaceServer drains a server before its successor joins, so a zone may vanish meanwhile.
