@@ -22,9 +22,11 @@ done`
 	writeChunks = `for i in {1..36}; do
   lcfs mount /mnt/team; head -c 1M /dev/urandom | tee /mnt/team/$i >>all; lcfs umount /mnt/team
 done 2>/dev/null >&2`
-	// readChunks expects status 3 of lcfs verify, because only one chunkserver runs.
+	// readChunks expects status 3 of lcfs verify, because only one chunkserver runs. That one has
+	// each chunk. A file may lie in two chunks, so their number varies.
 	readChunks = `lcfs mount /mnt/team; cat /mnt/team/{1..36} | cmp - all
-lcfs verify /mnt/team >verified 2>/dev/null || [ $? = 3 ]; grep '36 good, 0 damaged' verified
+lcfs verify /mnt/team >verified 2>/dev/null || [ $? = 3 ]; cat verified
+grep -E '^36 files, ([0-9]+) chunks, .*: \1 good, 0 damaged' verified
 lcfs umount /mnt/team
 `
 	// eraseSystem leaves nothing of lcfs but the data disks. Another user gets its uid and gid.
