@@ -1,6 +1,7 @@
 package master
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -75,6 +76,24 @@ func TestReturnedReplicaGetsRedo(t *testing.T) {
 			if row.Synced == row.Length || row.Replicas[0].Epoch == before.Replicas[0].Epoch {
 				t.Fatalf("the chunk has no redo, or its old epoch: %+v", row)
 			}
+			giveBack()
+			w.awaitHealthy(1)
+		})
+	}
+}
+
+// TestTornReplicaGetsRedo is TestReturnedReplicaGetsRedo after a power cut that has kept the size
+// of the replica's file, but not its bytes. The file may also have had bytes without a commit.
+func TestTornReplicaGetsRedo(t *testing.T) {
+	for _, uncommitted := range []int64{0, 5000} {
+		runCase(t, fmt.Sprint(uncommitted), func(t *testing.T) {
+			w := codingCluster{newCheckedCluster(t, 1, 1)}
+			w.redo = true
+			id := w.write(10_000, false)
+			file := w.files(0, id)[0]
+			giveBack := w.restartWithout(0, id)
+			mustGet(0, os.Truncate(file, int64(w.row(id).Length)+uncommitted))
+			time.Sleep(2 * replicas.RepairDelay)
 			giveBack()
 			w.awaitHealthy(1)
 		})

@@ -161,14 +161,18 @@ func (c *Stream) IsSettled() bool {
 	return c.settled
 }
 
-// completeFromRedo has the server append the bytes of a chunk that only the masters have. The case
+// completeFromRedo has the server write the bytes of a chunk that only the masters have. The case
 // arises when the row has got another epoch: the disk was away, or the masters were restored from a
-// backup made while the chunk was open. No other order reaches such a replica. It is shorter than
-// the committed length, so finalizing cuts nothing off. Repair then copies the chunk from this
-// replica.
+// backup made while the chunk was open. No other order reaches such a replica. Its length does not
+// show whether it has those bytes, as a power cut may keep a file's size and lose its content.
+// Repair then copies the chunk from this replica.
 func (i *inventory) completeFromRedo(c *state.Chunk, h heldReplica) {
 	isStranded := c.State == state.ChunkClosed && c.Synced < c.Length
-	if isStranded && h.length > 0 && h.length < c.Length {
+	isUnfinalized := h.state == meta.HeldWriting || h.state == meta.HeldFrozen
+	// Finalizing cuts the file. The masters before a restore may have committed more of it.
+	isOfTheseMasters := uint16(h.epoch>>48) == i.c.all.term.Cluster().Incarnation
+	mayCutCommitted := h.length > c.Length && !isOfTheseMasters
+	if isStranded && isUnfinalized && !mayCutCommitted {
 		i.c.Finalize(c, h.epoch)
 	}
 }

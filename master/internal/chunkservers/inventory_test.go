@@ -237,6 +237,31 @@ func TestRangesFindAll(t *testing.T) {
 	}
 }
 
+// TestRedoReachesOtherEpoch: a replica whose row has another epoch gets the redo, unless that would
+// cut off bytes from before a restore. The chunk has 1,000 bytes, and the cluster incarnation 2.
+func TestRedoReachesOtherEpoch(t *testing.T) {
+	now := newTerm(t)
+	for _, c := range []struct {
+		incarnation uint64 // of the replica; 0 if it has lost its leaves
+		length      uint32
+		getsRedo    bool
+	}{
+		{2, 999, true}, {2, 1000, true}, {2, 1001, true},
+		{1, 999, true}, {1, 1000, true}, {1, 1001, false},
+		{0, 999, true}, {0, 1000, true}, {0, 1001, false},
+	} {
+		o := newOne(rand.New(rand.NewPCG(1, 1)), 1, 1)
+		chunk := &o.chunks[0]
+		chunk.Synced = 500
+		*chunk.Replica(me) = state.Replica{Server: me, State: state.ReplicaStale, Epoch: 2<<48 + 9}
+		h := o.held[chunk.ID]
+		h.State, h.Root, h.Epoch, h.Length = uint32(meta.HeldFrozen), nil, c.incarnation<<48, c.length
+		if _, orders := o.compare(t, now, false); slices.Contains(orders, chunk.ID) != c.getsRedo {
+			t.Errorf("%+v: the chunks with orders are %v", c, orders)
+		}
+	}
+}
+
 // TestInventoryGrows: a server that has ten times as much says and costs less for each replica, if
 // as few differ, and a small part of what it would with all of them.
 func TestInventoryGrows(t *testing.T) {
