@@ -100,6 +100,22 @@ func TestTornReplicaGetsRedo(t *testing.T) {
 	}
 }
 
+// TestManyReplicasGetRedo is TestReturnedReplicaGetsRedo with more replicas on the disk than a
+// server may have orders.
+func TestManyReplicasGetRedo(t *testing.T) { inVirtualTime(t, testManyReplicasGetRedo) }
+
+func testManyReplicasGetRedo(t *testing.T) {
+	w := codingCluster{newCheckedCluster(t, 1, 1)}
+	w.redo = true
+	for range 700 { // for two disks
+		w.write(100, false)
+	}
+	giveBack := w.restartWithout(0, w.chunks[0])
+	time.Sleep(12 * replicas.RepairDelay) // until all rows have new epochs
+	giveBack()
+	w.awaitHealthy(1)
+}
+
 // TestRemoveBesideMissingDisk: the only replica of a chunk may lie on a missing disk. A scrub says
 // so, and the removal of the server needs force.
 func TestRemoveBesideMissingDisk(t *testing.T) { inVirtualTime(t, testRemoveBesideMissingDisk) }

@@ -12,7 +12,7 @@ import (
 
 const (
 	chunksPage = 100 // chunks read in one View; small, as a range may have few chunks on one server
-	// how often quarantine checks whether the stream has room for another order
+	// how often an inventory checks whether the stream has room for another order
 	roomEvery = 500 * time.Millisecond
 )
 
@@ -25,11 +25,13 @@ type differences struct {
 	// the epochs of replicas that have replaced the state's replica after the backup from which the
 	// masters were restored, and have no bytes that the state lacks
 	successors map[lcfs.ChunkID]lcfs.Epoch
+	// the epochs of the replicas that may lack their redo; see mayLackRedo
+	incomplete map[lcfs.ChunkID]lcfs.Epoch
 }
 
 func newDifferences() *differences {
 	return &differences{unknown: map[lcfs.ChunkID]heldReplica{}, other: map[lcfs.ChunkID]heldReplica{},
-		successors: map[lcfs.ChunkID]lcfs.Epoch{}}
+		successors: map[lcfs.ChunkID]lcfs.Epoch{}, incomplete: map[lcfs.ChunkID]lcfs.Epoch{}}
 }
 
 // findDifferences adds to d the replicas of closed chunks that the server lacks or that differ from
@@ -47,8 +49,8 @@ func (i *inventory) findDifferences(found map[lcfs.ChunkID]heldReplica, ranges [
 			// it became stale while the server was away; now it can be repaired or erased
 			all.repair.CheckSoon(chunk.ID)
 		}
-		if r.State == state.ReplicaStale || r.State == state.ReplicaCopying {
-			i.completeFromRedo(chunk, h)
+		if h.mayLackRedo(chunk, r) {
+			d.incomplete[chunk.ID] = h.epoch
 		}
 		if has && chunk.State == state.ChunkClosed && (h.epoch != r.Epoch || h.shard != r.Shard) {
 			d.other[chunk.ID] = h
@@ -100,14 +102,19 @@ func (i *inventory) eachChunk(ranges []uint64, f func(*state.Chunk)) {
 	}
 }
 
-// resolveDifferences adopts replicas, opens the stream for orders, marks missing replicas STALE and
-// has the server quarantine unknown replicas. If the server has lost bytes for which it had given a
-// receipt, it must read back all its other replicas. If the stream ends meanwhile, the next
-// inventory does the rest.
+// resolveDifferences adopts and completes replicas, opens the stream for orders, marks missing
+// replicas STALE and has the server quarantine unknown replicas. If the server has lost bytes for
+// which it had given a receipt, it must read back all its other replicas. If the stream ends
+// meanwhile, the next inventory does the rest.
 func (i *inventory) resolveDifferences(d *differences) {
 	all := i.c.all
 	if d == nil || !i.c.adoptReplicas(d) {
 		return
+	}
+	for id, epoch := range d.incomplete { // before the orders of repair, as a chunk has only one
+		if !i.c.completeFromRedo(id, epoch) {
+			return
+		}
 	}
 	if d.lost {
 		i.c.push(&wire.Order{Body: &wire.Order_Distrust{Distrust: &wire.Distrust{}}})
@@ -161,19 +168,32 @@ func (c *Stream) IsSettled() bool {
 	return c.settled
 }
 
-// completeFromRedo has the server write the bytes of a chunk that only the masters have. The case
-// arises when the row has got another epoch: the disk was away, or the masters were restored from a
-// backup made while the chunk was open. No other order reaches such a replica. Its length does not
-// show whether it has those bytes, as a power cut may keep a file's size and lose its content.
-// Repair then copies the chunk from this replica.
-func (i *inventory) completeFromRedo(c *state.Chunk, h heldReplica) {
+// mayLackRedo reports whether h may lack bytes that only the masters have, and can safely get them.
+// The case arises when the row r has got another epoch: the disk was away, or the masters were
+// restored from a backup made while the chunk was open. No other order reaches such a replica. Its
+// length proves nothing, as a power cut may keep a file's size and lose its content.
+func (h heldReplica) mayLackRedo(c *state.Chunk, r *state.Replica) bool {
+	if r.State != state.ReplicaStale && r.State != state.ReplicaCopying {
+		return false
+	}
 	isStranded := c.State == state.ChunkClosed && c.Synced < c.Length
 	isUnfinalized := h.state == meta.HeldWriting || h.state == meta.HeldFrozen
-	// Finalizing cuts the file. The masters before a restore may have committed more of it.
-	isOfTheseMasters := uint16(h.epoch>>48) == i.c.all.term.Cluster().Incarnation
-	mayCutCommitted := h.length > c.Length && !isOfTheseMasters
-	if isStranded && isUnfinalized && !mayCutCommitted {
-		i.c.Finalize(c, h.epoch)
+	// Finalizing cuts the file. The masters of another incarnation may have committed more of it.
+	mayCutCommitted := h.length > c.Length && h.epoch>>48 != r.Epoch>>48
+	return isStranded && isUnfinalized && !mayCutCommitted
+}
+
+// completeFromRedo has the server finalize its replica with this epoch. Repair then copies the
+// chunk from that replica. completeFromRedo returns false if the stream ends first.
+func (c *Stream) completeFromRedo(id lcfs.ChunkID, epoch lcfs.Epoch) bool {
+	for {
+		k := c.all.readChunk(id)
+		if k.State != state.ChunkClosed || c.Finalize(&k, epoch) {
+			return true
+		}
+		if !c.pause(roomEvery) {
+			return false
+		}
 	}
 }
 

@@ -138,8 +138,8 @@ func newTerm(t testing.TB) *term.Term {
 	return now
 }
 
-// compare has o compared by ranges, or all at once. orders are those that it gave.
-func (o *fakeServer) compare(t testing.TB, now *term.Term, whole bool) (d *differences, orders []lcfs.ChunkID) {
+// compare has o compared by ranges, or all at once.
+func (o *fakeServer) compare(t testing.TB, now *term.Term, whole bool) (d *differences) {
 	o.rows, o.bytes, o.soon = 0, 0, nil
 	all := &Servers{repair: o, comparing: make(chan struct{}, comparisons), log: slog.New(slog.DiscardHandler),
 		term: now}
@@ -164,7 +164,7 @@ func (o *fakeServer) compare(t testing.TB, now *term.Term, whole bool) (d *diffe
 		cancel()
 		<-ended
 	}
-	return d, slices.Sorted(maps.Keys(c.orders))
+	return d
 }
 
 // newOne has n chunks, of which the server has all, each in that many ids.
@@ -228,17 +228,17 @@ func TestRangesFindAll(t *testing.T) {
 				o.spoil(rnd, k)
 			}
 		}
-		want, orders := o.compare(t, now, true)
+		want := o.compare(t, now, true)
 		soon := o.soon
-		got, given := o.compare(t, now, false)
-		if !reflect.DeepEqual(got, want) || !slices.Equal(given, orders) || !slices.Equal(o.soon, soon) {
-			t.Fatalf("seed %d: %+v, %v, %v\nby ranges %+v, %v, %v", seed, want, orders, soon, got, given, o.soon)
+		got := o.compare(t, now, false)
+		if !reflect.DeepEqual(got, want) || !slices.Equal(o.soon, soon) {
+			t.Fatalf("seed %d: %+v, %v\nby ranges %+v, %v", seed, want, soon, got, o.soon)
 		}
 	}
 }
 
 // TestRedoReachesOtherEpoch: a replica whose row has another epoch gets the redo, unless that would
-// cut off bytes from before a restore. The chunk has 1,000 bytes, and the cluster incarnation 2.
+// cut off bytes from before a restore. The chunk has 1,000 bytes, and its row incarnation 2.
 func TestRedoReachesOtherEpoch(t *testing.T) {
 	now := newTerm(t)
 	for _, c := range []struct {
@@ -256,8 +256,9 @@ func TestRedoReachesOtherEpoch(t *testing.T) {
 		*chunk.Replica(me) = state.Replica{Server: me, State: state.ReplicaStale, Epoch: 2<<48 + 9}
 		h := o.held[chunk.ID]
 		h.State, h.Root, h.Epoch, h.Length = uint32(meta.HeldFrozen), nil, c.incarnation<<48, c.length
-		if _, orders := o.compare(t, now, false); slices.Contains(orders, chunk.ID) != c.getsRedo {
-			t.Errorf("%+v: the chunks with orders are %v", c, orders)
+		d := o.compare(t, now, false)
+		if getsRedo := len(d.incomplete) > 0; getsRedo != c.getsRedo {
+			t.Errorf("%+v: the incomplete replicas are %v", c, d.incomplete)
 		}
 	}
 }
@@ -272,7 +273,7 @@ func TestInventoryGrows(t *testing.T) {
 		for range 5 {
 			delete(o.held, o.chunks[rnd.IntN(replicas)].ID)
 		}
-		d, _ := o.compare(t, now, whole)
+		d := o.compare(t, now, whole)
 		if len(d.missing) != 5 {
 			t.Fatalf("%d missing", len(d.missing))
 		}
@@ -311,7 +312,7 @@ func BenchmarkGrowthInventories(b *testing.B) {
 			}
 			for b.Loop() {
 				for _, o := range all {
-					if d, _ := o.compare(b, now, false); len(d.missing) != 1 {
+					if d := o.compare(b, now, false); len(d.missing) != 1 {
 						b.Fatalf("%d missing", len(d.missing))
 					}
 				}

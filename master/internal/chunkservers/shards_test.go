@@ -137,7 +137,7 @@ func TestInventoryOfShards(t *testing.T) {
 		o.chunks[0].Replicas[1].Shard = 1
 		h := o.held[o.chunks[0].ID]
 		h.Shard, h.Epoch = c.shard, h.Epoch+c.later
-		d, _ := o.compare(t, now, true)
+		d := o.compare(t, now, true)
 		if len(d.other) > 0 != c.other || len(d.missing) > 0 != c.missing || d.lost != c.lost {
 			t.Errorf("%s: %+v", name, d)
 		}
