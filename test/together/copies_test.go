@@ -133,6 +133,8 @@ func (r *rig) findThinnest(path string, offset, length int) (thinnest fs.ChunkIn
 }
 
 func (r *rig) inspect(path string) (info fs.Info, err error) {
+	r.stoppedMounts.RLock()
+	defer r.stoppedMounts.RUnlock()
 	out, err := r.run("info", "--json", path)
 	if err == nil {
 		err = json.Unmarshal(out, &info)

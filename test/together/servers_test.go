@@ -114,9 +114,18 @@ func (r *rig) restartLeader() {
 func (r *rig) pauseMasters() {
 	r.awaitSpare()
 	defer r.excuse("", chunkservers-1)()
-	names, isWhole := r.listServers("master"), r.Rand.IntN(2) == 0
+	r.pauseProcesses(r.Rand.IntN(2) == 0)
+	r.Leader()
+	r.awaitSpare()
+}
+
+// pauseProcesses stops the masters for a while, or the whole cluster with its mounts.
+func (r *rig) pauseProcesses(isWhole bool) {
+	names := r.listServers("master")
 	if isWhole {
 		r.note("  and all other processes")
+		r.stoppedMounts.Lock()
+		defer r.stoppedMounts.Unlock()
 		names = append(names, r.listServers("chunkserver")...)
 		for _, v := range r.volumes {
 			names = append(names, v.mountName(0), v.mountName(1))
@@ -132,8 +141,6 @@ func (r *rig) pauseMasters() {
 	for _, name := range slices.Backward(names) {
 		r.Signal(r, name, syscall.SIGCONT)
 	}
-	r.Leader()
-	r.awaitSpare()
 }
 
 // takeOut drains or removes a server. After a restore, that may be one that has left before.

@@ -85,6 +85,8 @@ type commons struct {
 	line     *line.Line // to the far machine
 
 	steps sync.RWMutex // a program reads during each step; taken before mu
+	// stoppedMounts makes lcfs info wait for a pause of the mounts, as it would give up.
+	stoppedMounts sync.RWMutex
 
 	// Only the administrator uses these.
 	away      string // the server that does not run, or ""
