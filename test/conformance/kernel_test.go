@@ -19,8 +19,8 @@ import (
 )
 
 // guestChecks need no other programs and little time: QEMU imitates each instruction.
-const guestChecks = "^Test(AppendByFcntl|ForAppending|Links|MapWhileAppending|Mmap|Positions|RareUses|" +
-	"RenameOver|SeekBesideMapping|UnlinkWhileOpen|UnnamedFile)$"
+const guestChecks = "^Test(AppendByFcntl|CopyAttributes|CopyRange|ForAppending|Links|MapWhileAppending|Mmap|" +
+	"Positions|RareUses|RenameOver|SeekBesideMapping|UnlinkWhileOpen|UnnamedFile)$"
 
 // inGuest is a variable that the kernel of TestDebian12 gives to its first process, which is this
 // program.

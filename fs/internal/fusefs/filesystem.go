@@ -102,6 +102,7 @@ var operations = [...]operation{
 	50: {"syncfs", tally.Sync, (*filesystem).syncfs},
 	51: {"tmpfile", tally.Create, (*filesystem).tmpfile},
 	52: {"statx", tally.Stat, (*filesystem).statx},
+	53: {"copy_file_range", tally.Write, (*filesystem).copyRange},
 }
 
 const (
@@ -120,6 +121,9 @@ const (
 	opCreate        = 35
 	opRename2       = 45
 	opCopyFileRange = 47
+	// Linux 6.18 and later try this opcode first. It must not get ENOSYS: if two copies get that at
+	// once, some of these kernels send no copy of either kind again, and read and write all bytes.
+	opCopyFileRange64 = 53
 )
 
 // Requests that are not operations.

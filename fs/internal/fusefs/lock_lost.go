@@ -67,7 +67,7 @@ func (r *request) mayRelyOnLock() bool {
 
 // targetIno is like ino, but returns the destination of a copy.
 func (r *request) targetIno() lcfs.Ino {
-	if r.opcode == opCopyFileRange {
+	if r.opcode == opCopyFileRange || r.opcode == opCopyFileRange64 {
 		return r.conn.inoOf(argsOf[fuse.CopyFileRangeIn](r).NodeIdOut)
 	}
 	return r.ino()

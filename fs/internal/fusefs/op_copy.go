@@ -44,6 +44,10 @@ func (f *files) copyFrom(r *request, from ops.Source) error {
 	if err == nil && n > 0 {
 		f.handles.noteGrowth(to.Ino, in.OffOut+uint64(n))
 	}
-	resultOf[fuse.WriteOut](r).Size = uint32(n)
+	if r.opcode == opCopyFileRange64 {
+		resultOf[fuse.CopyFileRangeOut](r).BytesCopied = uint64(n)
+	} else {
+		resultOf[fuse.WriteOut](r).Size = uint32(n)
+	}
 	return err
 }

@@ -63,6 +63,7 @@ var snapshotHandlers = [...]func(*filesystem, *request) error{
 	46: (*filesystem).lseekInSnapshot,
 	47: (*filesystem).copyFromSnapshot,
 	52: (*filesystem).statx,
+	53: (*filesystem).copyFromSnapshot,
 }
 
 func doNothing(*filesystem, *request) error { return nil }
