@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -18,7 +19,8 @@ import (
 
 // TestKilledHolderWaitsForPage kills both processes of a mount while the holder waits in the kernel
 // for a page that a read has locked. Only an abort of the connection ends that wait. `lcfs umount`
-// must do that, also if the mount has left its mount point, and must spare a living holder.
+// must do that, also if the mount has left its mount point, and must spare a living holder. If the
+// kernel lets SIGKILL end the wait, the connection ends with the holder.
 func TestKilledHolderWaitsForPage(t *testing.T) {
 	if !kernelNamesConnections() {
 		t.Skip("the kernel does not tell which FUSE connection a process holds")
@@ -33,11 +35,21 @@ func TestKilledHolderWaitsForPage(t *testing.T) {
 func killBlockedHolder(t *testing.T, detached bool) {
 	m := newCluster(t, 1).mount(0)
 	worker, writer := m.worker(), m.blockHolder()
-	connection := m.copyDescriptors("/dev/fuse")[0]
-	defer unix.Close(connection)
+	copies := m.copyDescriptors("/dev/fuse")
+	closeCopies := sync.OnceFunc(func() {
+		for _, fd := range copies {
+			unix.Close(fd)
+		}
+	})
+	defer closeCopies()
+	connection := copies[0]
 	_ = m.command(m.binary, "umount", t.TempDir()).Run() // fails, after it has looked for killed holders
 	if isAborted(t, connection) {
 		t.Fatal("lcfs umount has aborted the connection of a living holder")
+	}
+	isKillable := strings.Contains(blockedSyscalls(m.holder), "invalidate_inode_pages2_range_killable")
+	if isKillable {
+		closeCopies() // or they would keep the connection after the holder's end
 	}
 	if detached {
 		must(t, unix.Unmount(m.point, unix.MNT_DETACH))
@@ -53,7 +65,7 @@ func killBlockedHolder(t *testing.T, detached bool) {
 	if err := umount.Wait(); err != nil && !detached {
 		t.Errorf("lcfs umount: %v", err)
 	}
-	if !isAborted(t, connection) { // no wait, in which a command of another test would do it
+	if !isKillable && !isAborted(t, connection) { // no wait, in which a command of another test would do it
 		t.Fatal("lcfs umount has left the connection")
 	}
 	m.awaitEnd(m.holder)
