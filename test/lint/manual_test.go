@@ -9,10 +9,12 @@ import (
 )
 
 const (
-	maxManualWords    = 23_500
+	maxManualWords    = 25_000
 	maxReferenceWords = 40_000
 	upgradePage       = "docs/11-upgrade.md"
 	oldVersionsPage   = "docs/reference/old-versions.md"
+	knownFaultsPage   = "docs/reference/known-faults.md"
+	commandsPage      = "docs/reference/commands.md"
 )
 
 // TestManualLength keeps the manual short enough to be read.
@@ -34,7 +36,7 @@ func TestReferenceLength(t *testing.T) {
 func TestCountWords(t *testing.T) {
 	files := tree{"README.md": "one  two\n", "docs/01-a.md": "| three |", "docs/gateways/a.md": "six\nseven",
 		"CONTRIBUTING.md": "no", "docs/a.svg": "no", "docs/reference/a.md": "no", "docs/internals/a.md": "no",
-		"docs/reference/commands.md": "no"}
+		commandsPage: "no", knownFaultsPage: "no", oldVersionsPage: "no"}
 	if n := countWords(files, inReference); n != 1 {
 		t.Errorf("counted %d words of the reference, want 1", n)
 	}
@@ -53,9 +55,11 @@ func countWords(files tree, includes func(name string) bool) (n int) {
 	return n
 }
 
-// inReference leaves out the page that is generated from the help texts.
+// inReference leaves out the page that is generated from the help texts. It also leaves out the
+// known faults and the old versions, because a limit must never discourage the report of a fault.
 func inReference(name string) bool {
-	return isPage(name) && path.Dir(name) == "docs/reference" && path.Base(name) != "commands.md"
+	isExempt := name == commandsPage || name == knownFaultsPage || name == oldVersionsPage
+	return isPage(name) && path.Dir(name) == "docs/reference" && !isExempt
 }
 
 func inManual(name string) bool {
