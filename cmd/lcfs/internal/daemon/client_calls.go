@@ -25,7 +25,7 @@ func fetch[T any](ctx context.Context, c *Client, name string, q Request) (resul
 // AddMount has the process mount its volume at point, too. The error has kind Busy if the process
 // is ending, and is ErrOlder if the process would ignore one of the options.
 func (c *Client) AddMount(ctx context.Context, point string, how Showing) error {
-	name, q := "mount", Request{Mount: point, Show: &how}
+	name, q := "mount-as", Request{Mount: point, Show: &how}
 	switch {
 	case how.Subdir != "":
 		name = "mount-subdir"
@@ -33,10 +33,6 @@ func (c *Client) AddMount(ctx context.Context, point string, how Showing) error 
 		name = "mount-with-owners"
 	case how.NoSnapshots:
 		name = "mount-without-snapshots"
-	case how.ReadOnly || how.Source != "" || len(how.Kernel) > 0:
-		name = "mount-as"
-	default:
-		q.Show = nil
 	}
 	return c.call(ctx, name, q, nil)
 }

@@ -45,6 +45,8 @@ type State struct {
 	Ending  bool              `json:"ending"`
 	// Given is Config.Given. Older processes do not send it.
 	Given map[string]string `json:"given,omitempty"`
+	// Common is Config.Common. Processes up to 0.6 do not send it.
+	Common *CommonOptions `json:"common,omitempty"`
 	// IdentityDir and Masters let a command reach the cluster. Older processes send neither.
 	IdentityDir string   `json:"identity_dir,omitempty"`
 	Masters     []string `json:"masters,omitempty"`
@@ -128,9 +130,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 		})
 	}
 	on("mount", func(ctx context.Context, q Request) (any, error) {
-		how := s.cfg.Show
-		how.NoSnapshots, how.MapUsers, how.MapGroups, how.Subdir = false, nil, nil, ""
-		return nil, s.attach(ctx, q, how)
+		return nil, s.attach(ctx, q, guessOptions(s.cfg.Show))
 	})
 	// calls of their own, because older processes would ignore q.Show, or its newer fields
 	on("mount-as", s.attachWithOptions)
@@ -341,7 +341,7 @@ func (s *Server) state() State {
 	defer s.mu.Unlock()
 	is := State{Ending: s.life.ending, Given: s.cfg.Given, IdentityDir: s.cfg.IdentityDir, Masters: masters,
 		Lineage: s.lineage, PID: os.Getpid(), HolderPID: s.cfg.Holder.HolderPID(), Version: s.cfg.Version,
-		KeepsKey: true, Subdirs: map[string]string{}}
+		KeepsKey: true, Common: &s.cfg.Common, Subdirs: map[string]string{}}
 	if s.cfg.Cluster != nil {
 		is.DataDir, is.IsCopy = s.cfg.DataDir, s.cfg.DiscardCopy != nil
 	}

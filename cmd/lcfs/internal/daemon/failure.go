@@ -9,6 +9,7 @@ import (
 type Failure struct {
 	Step    Step
 	At      string   // the mount point or directory
+	Show    Showing  // the options, if a new mount has failed
 	Masters []string // the last known addresses of the masters
 	Err     error    // never nil
 }
@@ -42,5 +43,5 @@ func (s *Server) explainFailure(ctx context.Context, step Step, at string, err e
 	if err == nil {
 		return nil
 	}
-	return s.cfg.Explain(ctx, Failure{step, at, s.Masters(), err})
+	return s.cfg.Explain(ctx, Failure{Step: step, At: at, Masters: s.Masters(), Err: err})
 }

@@ -55,6 +55,13 @@ func (s *Server) attachWithOptions(ctx context.Context, q Request) (any, error) 
 	return nil, s.attach(ctx, q, *q.Show)
 }
 
+// guessOptions returns the options for the call "mount", with which commands up to 0.6 send none.
+// Such a command may have --allow-other=false, so the mount admits other users only if both the
+// default and the first mount do.
+func guessOptions(first Showing) Showing {
+	return Showing{MountOptions: fs.MountOptions{Others: first.Others && os.Geteuid() == 0}}
+}
+
 // attach adds a mount at the request of another process.
 func (s *Server) attach(ctx context.Context, q Request, how Showing) error {
 	point := q.Mount
@@ -111,22 +118,25 @@ func (s *Server) mount(ctx context.Context, point string, how Showing) error {
 
 // openAndMount opens another instance of the volume and mounts it at point.
 func (s *Server) openAndMount(ctx context.Context, shelf holder.Shelf, point string, how Showing) (*mount, error) {
+	explain := func(step Step, err error) error {
+		return s.cfg.Explain(ctx, Failure{Step: step, At: point, Show: how, Masters: s.Masters(), Err: err})
+	}
 	d := description{Point: []byte(point), Show: how}
 	if err := shelf.KeepNote(mountNote, d); err != nil {
-		return nil, s.explainFailure(ctx, Hold, point, err)
+		return nil, explain(Hold, err)
 	}
 	volume, err := s.openVolume(ctx, shelf, point, how)
 	if err != nil {
-		return nil, s.explainFailure(ctx, OpenVolume, point, err)
+		return nil, explain(OpenVolume, err)
 	}
 	release, err := lockMountPoint(point)
 	if err != nil {
-		return nil, s.explainFailure(ctx, TakePlace, point, errors.Join(err, volume.Close(ctx)))
+		return nil, explain(TakePlace, errors.Join(err, volume.Close(ctx)))
 	}
 	kernel, err := volume.MountWith(point, how.MountOptions)
 	release()
 	if err != nil {
-		return nil, s.explainFailure(ctx, Mount, point, errors.Join(err, volume.Close(ctx)))
+		return nil, explain(Mount, errors.Join(err, volume.Close(ctx)))
 	}
 	m := &mount{point: point, how: how, volume: volume, kernel: kernel, shelf: shelf, gone: make(chan struct{})}
 	s.keepMountNotes(m, d)

@@ -55,8 +55,9 @@ type Config struct {
 	// has stopped.
 	DiscardCopy func()
 
-	Show  Showing           // for the first mount, and for mounts that older releases request
-	Given map[string]string // the settings among the first mount's -o options, for a remount
+	Show   Showing           // of the first mount
+	Given  map[string]string // the settings among the first mount's -o options, for a remount
+	Common CommonOptions
 
 	Point   string       // the mount point that the process was started for
 	Holder  *holder.Link // keeps the mounts for this process's successor
@@ -82,6 +83,14 @@ type Showing struct {
 
 // MapsOwners reports whether the mount shows some owners with other ids.
 func (s Showing) MapsOwners() bool { return len(s.MapUsers)+len(s.MapGroups) > 0 }
+
+// CommonOptions holds options of the first mount that apply to the whole process. The command of a
+// further mount compares them with its own.
+type CommonOptions struct {
+	Zone    string `json:"zone,omitempty"`
+	Metrics string `json:"metrics,omitempty"`
+	Verbose bool   `json:"verbose,omitempty"`
+}
 
 // Server is the process behind one or more mounts. life.go decides when it accepts mounts and when
 // it ends.

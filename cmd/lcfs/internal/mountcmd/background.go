@@ -62,7 +62,7 @@ func (o *mountOptions) mountInBackground(cmd *cobra.Command) error {
 		return cli.UsageError(cmd, "the container would end with this command, and the mount with it: add -f")
 	}
 	if o.hasOwnCluster() {
-		if done, err := o.attachToRunning(cmd.Context()); done {
+		if done, err := o.attachToRunning(cmd.Context(), cmd); done {
 			return err
 		}
 	}

@@ -41,7 +41,7 @@ func (s *mountSettings) explainFailure(ctx context.Context, m *membership.Member
 			return cli.Fail("mount at "+f.At, errors.New("the kernel does not let this process mount"),
 				"give a container --privileged, or --cap-add sys_admin and no AppArmor rule against mounting")
 		}
-		if s.Show.Others && !cli.IsRoot() {
+		if f.Show.Others && !cli.IsRoot() {
 			return cli.Fail("mount at "+f.At, f.Err,
 				"leave out --allow-other, or as root add the line 'user_allow_other' to /etc/fuse.conf")
 		}
@@ -69,7 +69,7 @@ func (s *mountSettings) explainOpen(ctx context.Context, m *membership.Membershi
 	case s.isCopy() && m.IsFurther() && (strange || errors.Is(f.Err, fs.ErrNoSlot)):
 		return cli.Fail(what, errors.New("the key does not open this copy of it"),
 			"give --volume-key with the recovery copy of its owner, or choose another copy with --from")
-	case lcfs.KindOf(f.Err) == lcfs.NotFound && s.Show.ReadOnly && !s.isCopy() && m.Keys.Volume == (lcfs.VolumeID{}):
+	case lcfs.KindOf(f.Err) == lcfs.NotFound && f.Show.ReadOnly && !s.isCopy() && m.Keys.Volume == (lcfs.VolumeID{}):
 		return cli.Fail(what, errors.New("it has no key yet, and a read-only mount makes none"),
 			"mount it once for writing, without --join")
 	case errors.Is(f.Err, fs.ErrMade) && m.IsFurther():

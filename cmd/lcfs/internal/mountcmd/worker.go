@@ -347,7 +347,7 @@ func (w *worker) startCluster(ctx context.Context) (*embedded.Cluster, *membersh
 			w.say("waiting for the process that uses %s", w.dataDir)
 		}
 		time.Sleep(poll)
-		if done, err := w.attachToRunning(ctx); done {
+		if done, err := w.attachToRunning(ctx, w.cmd); done {
 			return nil, nil, cmp.Or(err, errAttached)
 		}
 	}
@@ -395,6 +395,7 @@ func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membershi
 	w.inFurtherVolume = m.IsFurther()
 	c := daemon.Config{IdentityDir: m.Dir, Cluster: cluster, DataDir: w.dataDir, Point: w.point,
 		Show: w.Show, Given: w.Given, Holder: w.link, Version: cli.Version(), Probe: w.probeBinary,
+		Common: daemon.CommonOptions{Zone: w.Zone, Metrics: w.Metrics, Verbose: w.Verbose},
 		Volume: fs.Config{Masters: w.Masters, Identity: m.Identity, Keys: w.key,
 			LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), TarRuns: filepath.Join(m.Dir, "tar-runs"),
 			UnsentDir: filepath.Join(m.Dir, keydir.UnsentDir),
