@@ -32,6 +32,7 @@ contents:
   - {src: bin/package/lcfs.zsh, dst: /usr/share/zsh/site-functions/_lcfs, packager: rpm}
   - {src: bin/package/copyright, dst: /usr/share/doc/lcfs/copyright}
   - {src: README.md, dst: /usr/share/doc/lcfs/README.md}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/lcfs/CHANGELOG.md}
   - {src: CONTRIBUTING.md, dst: /usr/share/doc/lcfs/CONTRIBUTING.md}
   - {src: bin/package/docs, dst: /usr/share/doc/lcfs/docs, type: tree}
   - {src: deploy/monitoring/grafana.json, dst: /usr/share/doc/lcfs/monitoring/grafana.json}

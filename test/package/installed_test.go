@@ -47,7 +47,7 @@ func TestPackage(t *testing.T) {
 // checkRemoval takes the package away from b, where somebody has made a mount by hand. The command
 // files lists all that is there.
 func checkRemoval(t *testing.T, b *machine.Machine, files string) {
-	b.Run(t, "test -s /usr/share/doc/lcfs/README.md; test -s /usr/share/doc/lcfs/docs/01-start.md")
+	b.Run(t, "cd /usr/share/doc/lcfs; test -s README.md; test -s CHANGELOG.md; test -s docs/01-start.md")
 	b.Run(t, "mkdir '/mnt/by hand'; lcfs mount '/mnt/by hand'")
 	const end = "umount '/mnt/by hand'"
 	if said := b.Run(t, "apt-get remove -qy lcfs"); !strings.Contains(said, "\n  "+end) {
