@@ -7,15 +7,32 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"lcfs/chunkserver"
+	"lcfs/embedded"
+	"lcfs/internal/synclog"
 	"lcfs/master"
 	"lcfs/test/harness"
 	"lcfs/test/harness/memnet"
 )
+
+// firstCluster is the stored cluster of 0.5. It lacks recent snapshots and the identities of disks.
+const firstCluster = "testdata/cluster-438f834d.tar.zst"
+
+// unpackRelease unpacks a store into a new directory, and returns the day after its date.
+func unpackRelease(t *testing.T, archive string) (dir string, dayAfter time.Time) {
+	dir = t.TempDir()
+	unpackArchive(t, archive, dir)
+	text, err := os.ReadFile(filepath.Join(dir, "time"))
+	must(t, err)
+	stored, err := time.Parse(time.RFC3339, strings.TrimSpace(string(text)))
+	must(t, err)
+	return dir, stored.Add(24 * time.Hour)
+}
 
 // TestReleasedClusters starts the master, the chunkserver and the mount that a release has left
 // behind; test/cluster/store-release.sh has their history. The clock begins on the day after, so
@@ -27,23 +44,102 @@ func TestReleasedClusters(t *testing.T) {
 	}
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
-			dir := t.TempDir()
-			unpackArchive(t, archive, dir)
-			text, err := os.ReadFile(filepath.Join(dir, "time"))
-			must(t, err)
-			stored, err := time.Parse(time.RFC3339, strings.TrimSpace(string(text)))
-			must(t, err)
+			dir, dayAfter := unpackRelease(t, archive)
 			for _, disk := range []string{"disk", "fast"} {
 				if chunks, _ := filepath.Glob(filepath.Join(dir, disk, "chunks/*/*.chunk")); len(chunks) == 0 {
 					t.Errorf("the directory %s has no chunk", disk)
 				}
 			}
-			memnet.RunAt(t, stored.Add(24*time.Hour), func(t *testing.T) { testReleasedCluster(t, dir) })
+			if archive == firstCluster {
+				memnet.RunAt(t, dayAfter, func(t *testing.T) { testReleasedCluster(t, dir, func(*Root) {}) })
+				return
+			}
+			ids := readDiskIDs(t, dir)
+			must(t, os.Remove(filepath.Join(dir, "disk", "identity.pem"))) // the fast disk has a copy
+			memnet.RunAt(t, dayAfter, func(t *testing.T) {
+				testReleasedCluster(t, dir, func(root *Root) { checkReleasedSnapshots(t, root) })
+			})
+			if now := readDiskIDs(t, dir); now != ids || ids[0] == ids[1] {
+				t.Errorf("the disks had the ids %q, and have %q", ids, now)
+			}
 		})
 	}
 }
 
-func testReleasedCluster(t *testing.T, dir string) {
+func readDiskIDs(t *testing.T, dir string) (ids [2]string) {
+	for i, disk := range []string{"disk", "fast"} {
+		id, err := os.ReadFile(filepath.Join(dir, disk, "disk-id"))
+		must(t, err)
+		ids[i] = string(id)
+	}
+	return ids
+}
+
+// checkReleasedSnapshots reads the files that only recent snapshots and that of a clean-up keep.
+func checkReleasedSnapshots(t *testing.T, root *Root) {
+	t.Helper()
+	for pattern, want := range map[string][]string{
+		".snapshots/.recent-*/minute":         {"first\n", "second\n"},
+		".snapshots/clean-up-*/aside.until-*": {"aside\n"},
+	} {
+		names, err := iofs.Glob(root.FS(), pattern)
+		must(t, err)
+		var got []string
+		for _, name := range names {
+			text, err := root.ReadFile(name)
+			must(t, err)
+			got = append(got, string(text))
+		}
+		if got = slices.Compact(got); !slices.Equal(got, want) {
+			t.Errorf("%s has %q, want %q", pattern, got, want)
+		}
+	}
+}
+
+// TestReleasedSyncLogs opens a local volume that a release has left behind in a crash. Its last
+// writes are only in the sync log: a second run drops the log, and must find the older bytes.
+func TestReleasedSyncLogs(t *testing.T) {
+	archives, _ := filepath.Glob("testdata/local-*.tar.zst") // the pattern is well-formed
+	if len(archives) == 0 {
+		t.Fatal("no local volume is stored")
+	}
+	table := formatLines("%d\n", 1000)
+	for _, archive := range archives {
+		t.Run(filepath.Base(archive), func(t *testing.T) {
+			dir, dayAfter := unpackRelease(t, archive)
+			memnet.RunAt(t, dayAfter, func(t *testing.T) {
+				for range 2 { // the second start has no log to replay
+					checkLocalFiles(t, dir, "AABBBB"+table[6:], formatLines(logLine, 400))
+				}
+			})
+
+			dir, _ = unpackRelease(t, archive)
+			must(t, os.Remove(filepath.Join(dir, "data", "master", synclog.File)))
+			must(t, os.WriteFile(filepath.Join(dir, "data", "master", synclog.AcceptFile), nil, 0o600))
+			memnet.RunAt(t, dayAfter, func(t *testing.T) { checkLocalFiles(t, dir, table, formatLines(logLine, 100)) })
+		})
+	}
+}
+
+// checkLocalFiles starts the local volume in dir, compares its two files, and stops it.
+func checkLocalFiles(t *testing.T, dir, table, journal string) {
+	t.Helper()
+	log := slog.New(slog.DiscardHandler)
+	cluster, err := embedded.Start(bg, embedded.Config{Dir: filepath.Join(dir, "data"), Log: log, Network: memnet.Of(t)})
+	must(t, err)
+	defer func() { must(t, cluster.Stop()) }()
+	v, err := OpenKeyDir(bg, filepath.Join(dir, "keys"), Config{Masters: []string{cluster.Addr()},
+		Network: cluster.Network(), SyncLog: cluster.SyncLog(), Log: log, Remains: t.TempDir()})
+	must(t, err)
+	defer func() { must(t, v.Close(bg)) }()
+	for name, want := range map[string]string{"table": table, "logs/journal": journal} {
+		if got, err := v.Root(bg).ReadFile(name); err != nil || string(got) != want {
+			t.Errorf("%s has %d bytes from %.8q on, want %d from %.8q on: %v", name, len(got), got, len(want), want, err)
+		}
+	}
+}
+
+func testReleasedCluster(t *testing.T, dir string, checkMore func(*Root)) {
 	cfg, keyDir := startReleasedServers(t, dir), filepath.Join(dir, "keys")
 	countUnsent := func() int {
 		files, err := ListUnsent(filepath.Join(keyDir, "unsent"))
@@ -66,6 +162,7 @@ func testReleasedCluster(t *testing.T, dir string) {
 	useVolume(func(v *Volume) { // has no file in its cache
 		checkReleasedFiles(t, v.Root(bg))
 		checkReleasedCompression(t, v)
+		checkMore(v.Root(bg))
 	})
 }
 

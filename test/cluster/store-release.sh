@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # usage: test/cluster/store-release.sh COMMIT
 #
-# Runs a small cluster with the lcfs of a released commit, and keeps what it has written for the
-# tests. Needs root.
+# Runs a small cluster and a local volume with the lcfs of a released commit, and keeps what they
+# have written for the tests. Needs root.
 #
 #   fs/testdata/cluster-COMMIT.tar.zst             the directories of the servers and of a mount
+#   fs/testdata/local-COMMIT.tar.zst               a local volume that has crashed with records in its sync log
 #   master/internal/state/testdata/released/FORMAT-COMMIT.*   the masters' store, and its raft snapshot
 #   test/offsite/testdata/stored-COMMIT            an offsite copy, and the recovery copy of the key
 #
@@ -24,6 +25,54 @@ stop_server() {
   wait "$(cat "$1.pid")"
 }
 
+# await_recent TEXT waits until a recent snapshot has the file team/minute with that text.
+await_recent() {
+  echo "$1" >team/minute
+  lcfs sync team
+  timeout 60 sh -c "until grep -qsx $1 team/.snapshots/.recent-*/minute; do sleep 0.2; done"
+}
+
+# write_synced FILE OFFSET TEXT overwrites a part of FILE, and syncs it.
+write_synced() {
+  printf %s "$3" | dd of="$1" seek="$2" oflag=seek_bytes conv=notrunc,fsync status=none
+}
+
+# write_local_store OUT kills a local volume whose last writes are only in its sync log.
+write_local_store() {
+  local holder
+  export LCFS_DATA_DIR=/mnt/local/data LCFS_STATE_DIR=/mnt/local-keys
+  ip link set lo up
+  mkdir local own
+  start_server local mount -f own
+  lcfs project create own/logs --quota 1G
+  timeout 60 sh -c 'until lcfs project set own/logs --compress on; do sleep 0.5; done'
+  seq 1000 >own/table
+  seq -f 'line %g of a log that shrinks well' 100 >own/logs/journal
+  echo first >own/first
+  lcfs sync own
+  for _ in {1..100}; do # the first syncs create the log
+    grep -q sync-log local/data/master/VERSION && break
+    write_synced own/first 0 first
+    sleep 0.1
+  done
+  lcfs sync own
+
+  # A checkpoint would come after 5 s.
+  write_synced own/table 0 AAAA
+  write_synced own/table 2 BBBB # the order of the records counts
+  seq -f 'line %g of a log that shrinks well' 101 400 |
+    dd of=own/logs/journal bs=1M iflag=fullblock oflag=append conv=notrunc,fsync status=none
+  holder=$(cat local.pid)
+  # shellcheck disable=SC2046
+  kill -KILL "$holder" $(pgrep -P "$holder")
+  wait "$holder" || true
+  umount -l own
+
+  mv "$(dirname local-keys/*/volume.key)" local/keys
+  date -u +%FT%TZ >local/time
+  cp -a local "$1"
+}
+
 # write_stores OUT runs in the new namespaces.
 write_stores() {
   local holder chunkserver=(chunkserver --listen 127.0.0.1:9410 --gossip '' --http '' --disk /mnt/store/disk)
@@ -38,8 +87,8 @@ write_stores() {
   unset "${!LCFS_@}"
   export LCFS_CONFIG=/mnt/lcfs.toml LCFS_DATA_DIR=/mnt/store/master LCFS_STATE_DIR=/mnt/keys
 
-  start_server master master --init --id master-1 --replicas 1 --listen 127.0.0.1:9400 --gossip '' --http '' \
-    --snapshot-bytes 1048576
+  LCFS_TEST_MINUTE=2s start_server master master --init --id master-1 --replicas 1 --listen 127.0.0.1:9400 \
+    --gossip '' --http '' --snapshot-bytes 1048576
   lcfs token create --role chunkserver >token
   start_server chunkserver "${chunkserver[@]}" --id chunkserver-1 --join @token
   lcfs token create --role client >token
@@ -72,6 +121,13 @@ write_stores() {
   echo after >team/new
   touch -d 2020-01-01T00:00:00Z team/empty/1
   chmod 600 team/empty/2
+
+  # Recent snapshots keep two versions of a removed file. A clean-up takes its snapshot, too.
+  await_recent first
+  await_recent second
+  rm team/minute
+  echo aside >team/aside.until-2020-01-01_00.00.00
+  lcfs clean-up --discard --yes team
   lcfs sync team
   lcfs offsite run /mnt/destination
   lcfs status || true
@@ -96,6 +152,7 @@ write_stores() {
   mv "$(dirname keys/*/volume.key)" store/keys
   date -u +%FT%TZ >store/time
   cp -a store destination recovery.txt "$1"
+  write_local_store "$1"
 }
 
 if [ "${1-}" = --inside ]; then
@@ -148,8 +205,9 @@ cp "$work/store/master/state.db" "$work/state"
 go run -C "$work/tree" ./master/snapshot "$work/state" >"$state.snapshot"
 zstd -q -19 <"$work/store/master/state.db" >"$state.db.zst"
 
-rm -f "$work/store/master/state.db.closed" # describes a file of this machine
-tar -C "$work/store" --numeric-owner --sort=name -c . | zstd -q -19 >"$root/fs/testdata/cluster-$commit.tar.zst"
+pack() { tar -C "$work/$1" --numeric-owner --sort=name -c . | zstd -q -19 >"$root/fs/testdata/$2-$commit.tar.zst"; }
+pack store cluster
+pack local local
 
 mkdir "$stored"
 cp -r "$work/destination" "$work/recovery.txt" "$stored"

@@ -31,12 +31,16 @@ lcfs offsite run --take-over ./usb
 log 5000 | cmp - mnt/.snapshots/before/logs/slow; log 5000 | sed 1s/line/LINE/ | cmp - mnt/logs/slow
 log 6000 | cmp - mnt/logs/fast
 `
+
+	readRecentFiles = `test "$(cat mnt/.snapshots/.recent-*/minute | uniq | xargs)" = "first second"; test ! -e mnt/minute
+`
 )
 
 // TestStoredCopies restores the copies that earlier versions of lcfs have written, which must never
 // change. test/cluster/store-release.sh adds one. stored-7ae0fbbb has a second copy, from the
 // cluster that was restored from the first; its name has an incarnation. The later copies have
-// compressed files, a ledger and spares, and are also restored from their spares.
+// compressed files, a ledger and spares, and are also restored from their spares. From 0.6 on,
+// they have recent snapshots.
 func TestStoredCopies(t *testing.T) {
 	const finish = "lcfs offsite check --all ./usb; lcfs umount mnt"
 	all, _ := filepath.Glob("testdata/stored-*")
@@ -48,8 +52,12 @@ func TestStoredCopies(t *testing.T) {
 			runWithStoredCopy(t, stored, checkStoredCopy+restoreStoredCopy+finish)
 			continue
 		}
+		read := readCompressedFiles
+		if stored != "testdata/stored-438f834d" {
+			read += readRecentFiles
+		}
 		for _, damage := range []string{"", loseSparedFiles} {
-			runWithStoredCopy(t, stored, checkStoredCopy+damage+restoreStoredCopy+readCompressedFiles+finish)
+			runWithStoredCopy(t, stored, checkStoredCopy+damage+restoreStoredCopy+read+finish)
 		}
 	}
 }

@@ -110,7 +110,7 @@ var essentialTests = map[string][]string{
 	"a power cut":                    {"test/power TestCluster"},
 	"the simulation":                 {"test/sim TestSim"},
 	"the stores of all releases": {"master/internal/state TestReleasedStores",
-		"fs TestReleasedClusters", "test/offsite TestStoredCopies"},
+		"fs TestReleasedClusters", "fs TestReleasedSyncLogs", "test/offsite TestStoredCopies"},
 	"the programs of all releases":     {"test/api TestReleases"},
 	"a takeover from the last release": {"test/handover TestOldRelease"},
 }

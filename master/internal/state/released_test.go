@@ -17,7 +17,7 @@ import (
 // releasedFacts has, by format, the lines of listFacts that a store has beyond the earlier stores.
 // One script wrote the stores from backupFormat to editsFormat, each with a real cluster. For the
 // formats before editsFormat, the master raised the cluster version only to 45, 46 and 51.
-// test/cluster/store-release.sh writes the later stores, whose facts begin anew.
+// test/cluster/store-release.sh writes the later stores, whose facts each begin anew.
 var releasedFacts = map[uint8][]string{
 	// lcfs backup; a file is cut from 4 MiB to 1 MiB, and compacted
 	backupFormat: {"backup of master-1, saved: true", "chunk c1 of 4197440 bytes is held"},
@@ -35,6 +35,16 @@ var releasedFacts = map[uint8][]string{
 		"volume 0: creator on a changed the content of 4102", "volume 0: creator on a changed the permissions of 4105",
 		"volume 0: creator on a touched 4104", "volume 0: creator on a unlinked 4099",
 		"volume 0: creator on a is a writer"},
+	// the same; then a file has "first" and "second" in two recent snapshots, and is removed, and a
+	// clean-up removes a file of 6 bytes
+	recentFormat: {"project with 8893 of 1073741824 bytes, and 832 of metadata",
+		"project with 404786 of 1073741824 bytes, and 1536 of metadata", "compression saves 390446 bytes",
+		"volume 0: creator on a changed the content of 4102", "volume 0: creator on a changed the permissions of 4105",
+		"volume 0: creator on a touched 4104", "volume 0: creator on a unlinked 4099",
+		"volume 0: creator on a is a writer", "volume 0: creator on a changed the content of 8194",
+		"volume 0: creator on a unlinked 8194", "volume 0: creator on a unlinked 8195",
+		"recent snapshot 2147483650 keeps 6 bytes", "recent snapshot 2147483651 keeps 0 bytes",
+		"snapshot 2147483652 of a clean-up keeps 13 bytes"},
 }
 
 // TestReleasedStores opens a store of each format that a released master can leave behind, and
@@ -45,7 +55,7 @@ func TestReleasedStores(t *testing.T) {
 		"1-cf5c48d": version, "2-815ecf3": versionedFormat, "3-815ecf3": snapshotFormat, "4-815ecf3": indexedFormat,
 		"5-bc2561e6": codedFormat, "6-bc2561e6": projectFormat, "7-7ae0fbbb": backupFormat,
 		"8-7ae0fbbb": metadataFormat, "9-7ae0fbbb": volumeFormat, "10-7ae0fbbb": editsFormat,
-		"11-438f834d": touchesFormat,
+		"11-438f834d": touchesFormat, "12-e5ebca6f": recentFormat,
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join("testdata", "released", name)
@@ -96,7 +106,7 @@ func checkReleasedFacts(t *testing.T, m *Machine, format uint8) {
 	var got, want []string
 	first := uint8(backupFormat)
 	if format >= touchesFormat {
-		first = touchesFormat
+		first = format
 	}
 	for f := first; f <= format; f++ {
 		want = append(want, releasedFacts[f]...)
@@ -108,7 +118,8 @@ func checkReleasedFacts(t *testing.T, m *Machine, format uint8) {
 	}
 }
 
-// listFacts describes the backups, held chunks, projects, compression, further volumes and edits.
+// listFacts describes the backups, held chunks, projects, compression, recent snapshots,
+// those of clean-ups, further volumes and edits.
 func listFacts(v *View) (facts []string) {
 	add := func(format string, args ...any) { facts = append(facts, fmt.Sprintf(format, args...)) }
 	for _, b := range v.Backups() {
@@ -125,6 +136,13 @@ func listFacts(v *View) (facts []string) {
 	}
 	if saved, _ := v.SavedBytes(); saved != 0 {
 		add("compression saves %d bytes", saved)
+	}
+	for _, s := range v.Snapshots() {
+		if s.Recent {
+			add("recent snapshot %d keeps %d bytes", s.Number, s.Bytes)
+		} else if s.CleanUp {
+			add("snapshot %d of a clean-up keeps %d bytes", s.Number, s.Bytes)
+		}
 	}
 	numbers := []lcfs.VolumeNumber{lcfs.FirstVolume}
 	for _, volume := range v.Volumes() {
