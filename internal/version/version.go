@@ -10,7 +10,7 @@ import (
 )
 
 // Release names the release that these sources are, or will be. The scripts read this line.
-const Release = "0.6"
+const Release = "0.7"
 
 // Unreported stands for the version of a process that answers, but reports none.
 const Unreported = "0.3 or older"

@@ -1,6 +1,6 @@
 // Package api checks that programs written against a released version of lcfs still compile. It
 // compares the exported Go API of all packages outside internal, cmd and test with one list for
-// each release in testdata. To add a release, pass a checkout of it:
+// each release up to 0.5 in testdata. To add a release, pass a checkout of it:
 //
 //	git worktree add /tmp/cf5c48d cf5c48d
 //	go test ./test/api -run TestReleases -record /tmp/cf5c48d

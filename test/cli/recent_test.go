@@ -97,9 +97,9 @@ func listBesideRecent(t *testing.T, h *home, point string) {
 	wantText(t, string(said), "at least 28 days")
 }
 
-// TestLastReleaseBesideRecent gives a mount of the last release a master with recent snapshots. The
-// mount sees none, and its log and undo span them.
-func TestLastReleaseBesideRecent(t *testing.T) {
+// TestRelease05BesideRecent gives a mount of 0.5 a master with recent snapshots. The mount sees
+// none, and its log and undo span them.
+func TestRelease05BesideRecent(t *testing.T) {
 	if testing.Short() {
 		t.Skip("building an earlier release is slow")
 	}
@@ -110,7 +110,7 @@ func TestLastReleaseBesideRecent(t *testing.T) {
 	must(t, os.Mkdir(old, 0o755))
 	runOld := func(args ...string) string {
 		cmd := h.command(args...)
-		cmd.Path = cluster.Release(t, cluster.LastRelease)
+		cmd.Path = cluster.Release(t, cluster.Release05)
 		return harness.Text(t, cmd)
 	}
 	letIn(t, h, owner, "old")

@@ -24,6 +24,9 @@ func (h *home) mountRelease(t *testing.T, name, commit string) (point string) {
 // without snapshots. A new worker then takes over both mounts and the local master.
 func TestCommandsBesideLastRelease(t *testing.T) { testCommandsBeside(t, cluster.LastRelease) }
 
+// TestCommandsBesideRelease05 does the same with 0.5, whose process lacks the call "history".
+func TestCommandsBesideRelease05(t *testing.T) { testCommandsBeside(t, cluster.Release05) }
+
 // TestCommandsBesideOlderRelease does the same with 0.4.
 func TestCommandsBesideOlderRelease(t *testing.T) { testCommandsBeside(t, cluster.OlderRelease) }
 

@@ -12,7 +12,10 @@ import (
 
 const (
 	// LastRelease is the commit of the newest release.
-	LastRelease = "438f834d"
+	LastRelease = "e5ebca6f"
+	// Release05 is the commit of 0.5. Its processes lack recent snapshots, the snapshot of a
+	// clean-up and the identities of disks, and let a program go on without its lost lock.
+	Release05 = "438f834d"
 	// OlderRelease is the commit of 0.4. Its processes lack unsent changes, compression and the
 	// cluster version WithTouches, so new processes have other code for them.
 	OlderRelease = "7ae0fbbb"

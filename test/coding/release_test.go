@@ -29,7 +29,10 @@ import (
 // volumes, shards, a project, snapshots and an offsite copy, all from the last release.
 func TestUpgradeOfLastRelease(t *testing.T) { testUpgradeOf(t, cluster.LastRelease) }
 
-// TestUpgradeOfOlderRelease does the same with 0.4, so the cluster version rises meanwhile.
+// TestUpgradeOfRelease05 does the same with 0.5, so the cluster version rises meanwhile.
+func TestUpgradeOfRelease05(t *testing.T) { testUpgradeOf(t, cluster.Release05) }
+
+// TestUpgradeOfOlderRelease does the same with 0.4.
 func TestUpgradeOfOlderRelease(t *testing.T) { testUpgradeOf(t, cluster.OlderRelease) }
 
 func testUpgradeOf(t *testing.T, commit string) {

@@ -7,9 +7,6 @@ import (
 	"lcfs/test/cluster"
 )
 
-// silentRelease is the commit of 0.5, whose mounts let a program go on without its lock.
-const silentRelease = "438f834d"
-
 // TestOldLocks upgrades a mount of 0.5 that holds one lock, and has lost three. A program must stop
 // only if another owner holds its lock, or if another mount has changed the locked file.
 func TestOldLocks(t *testing.T) { testOldLocks(t, "mount-1") }
@@ -25,7 +22,7 @@ func testOldLocks(t *testing.T, oldProcesses ...string) {
 	}
 	programs := map[string]string{}
 	for _, name := range oldProcesses {
-		programs[name] = cluster.Release(t, silentRelease)
+		programs[name] = cluster.Release(t, cluster.Release05)
 	}
 	r := newRig(t, cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2,
 		Programs: programs}))

@@ -18,6 +18,9 @@ import (
 // holder, with a load's open files and locks, and with changes that the master has never got.
 func TestOldRelease(t *testing.T) { testTakeoverFrom(t, cluster.LastRelease) }
 
+// TestRelease05 does the same with 0.5, whose records of files and handles have other fields.
+func TestRelease05(t *testing.T) { testTakeoverFrom(t, cluster.Release05) }
+
 // TestOlderRelease does the same with 0.4, whose records of files and handles are shorter.
 func TestOlderRelease(t *testing.T) { testTakeoverFrom(t, cluster.OlderRelease) }
 

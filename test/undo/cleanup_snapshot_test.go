@@ -116,9 +116,9 @@ func TestHundredthCleanUp(t *testing.T) {
 	m.MustRun(m, strings.Fields(last.Delete)[1:]...)
 }
 
-// TestCleanUpBesideLastRelease lets each process be too old for the snapshot.
-func TestCleanUpBesideLastRelease(t *testing.T) {
-	old := cluster.Release(t, cluster.LastRelease)
+// TestCleanUpBesideRelease05 lets each process be too old for the snapshot.
+func TestCleanUpBesideRelease05(t *testing.T) {
+	old := cluster.Release(t, cluster.Release05)
 	for name, refusal := range map[string]string{"master-1": "upgrade all masters", "mount-1": "mount again",
 		"command": "older than the mount"} {
 		t.Run(name, func(t *testing.T) {
