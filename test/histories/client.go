@@ -76,19 +76,19 @@ func (c *client) recordCall(began int64, text string, ops ...op) {
 type reasons map[unix.Errno][]op
 
 // recordError records an error. An error that no state of the tree explains becomes an op that
-// never fits. The exceptions are a mount that may have lost changes, and a mount that could not
-// reach a server (EINTR). Then the ops in did may or may not have taken effect, at any time after
-// the call's start.
+// never fits. The exception is a mount that may have lost changes. Then the ops in did may or may
+// not have taken effect, at any time after the call's start.
 func (c *client) recordError(began int64, err error, text string, at, to slot, why reasons, did ...op) {
 	errno := err.(unix.Errno)
 	text += " = " + unix.ErrnoName(errno)
 	ops := why[errno]
 	switch {
 	case ops != nil:
-	case c.mortal || errno == unix.EINTR:
+	case c.mortal:
 		c.dead = errno == unix.ENOTCONN
 		c.add(event{client: c.number, began: began, ended: forever, text: text, ops: markUncertain(did)})
 		return
+	case errno == unix.EINTR: // without any effect
 	case errno == unix.ESTALE:
 		ops = []op{{verb: isStale, at: at, to: to}}
 	default:

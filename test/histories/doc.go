@@ -48,8 +48,7 @@
 //   - A directory that another mount has removed answers ENOENT or ESTALE to programs that are in
 //     it. A directory that another mount has moved may do so when it is moved again.
 //   - If a name disappears and reappears twice during an open, the kernel gives up with ESTALE.
-//   - While no server is reachable, a signal ends a call with EINTR. The call has then changed no
-//     names, but its bytes may still be written.
+//   - A call that ends with EINTR has changed nothing.
 //   - After rmdir and rename, the kernel marks the directory that it last saw under the name as
 //     removed, although the name may refer to another directory by then. So only one program
 //     removes the names of the directories in which the other programs work.

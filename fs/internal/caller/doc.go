@@ -19,7 +19,8 @@
 //	                                                     miss changes
 //	a lock is lost                      InspectLineage,  EIO if its user has lost a lock in that
 //	                                    FindHolders      project; the status may lack its pid
-//	Go's SIGURG                         IsOnlyPreempted  a request that waits long may get EINTR
+//	a signal comes during a wait        InterruptionOf   any signal ends a long wait with EINTR;
+//	                                                     none ends the wait for a sent change
 //	another mount moves a directory     MayBeRenaming,   the program may get ESTALE
 //	                                    WorkingNode
 //	link of a file just replaced        IsLinking        the program may get ENOENT

@@ -22,13 +22,7 @@ type Program struct {
 
 // ProgramOf returns the program that a thread belongs to, or zero if /proc does not show it.
 func ProgramOf(thread uint32) (p Program) {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
-	for line := range strings.Lines(string(status)) {
-		if pid, ok := strings.CutPrefix(line, "Tgid:"); ok {
-			p.PID, _ = strconv.Atoi(strings.TrimSpace(pid))
-			break
-		}
-	}
+	p.PID, _ = strconv.Atoi(readStatus(strconv.Itoa(int(thread)))["Tgid"])
 	p.Start = startOf(p.PID)
 	if p.Start == "" {
 		return Program{}

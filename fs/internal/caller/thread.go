@@ -31,28 +31,6 @@ func StateOf(thread uint32) (t ThreadState) {
 	return t
 }
 
-// IsOnlyPreempted reports whether a thread's only pending signal is SIGURG, with which Go programs
-// preempt their threads all the time. These programs do not expect the signal to interrupt a call,
-// because a local filesystem completes its calls.
-func IsOnlyPreempted(thread uint32) bool {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
-	if err != nil {
-		return false
-	}
-	var pending, blocked uint64
-	for line := range strings.Lines(string(status)) {
-		name, value, _ := strings.Cut(line, ":")
-		set, _ := strconv.ParseUint(strings.TrimSpace(value), 16, 64) // 0 in lines of other kinds
-		switch name {
-		case "SigPnd", "ShdPnd":
-			pending |= set
-		case "SigBlk":
-			blocked = set
-		}
-	}
-	return pending&^blocked == 1<<(unix.SIGURG-1)
-}
-
 // IsGone reports whether a thread has ended. It uses the cheapest call about a thread, and not
 // /proc.
 func IsGone(thread uint32) bool {

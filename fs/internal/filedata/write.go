@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/fs/internal/interrupt"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
@@ -104,8 +105,9 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rule
 	return nil
 }
 
-// lockForChange takes mu, unless the program of ctx has lost a lock. LoseDirty takes mu, too. So
-// the change either belongs to the session in which the program had its locks, or fails here.
+// lockForChange takes mu, unless the call of ctx is interrupted or its program has lost a lock.
+// LoseDirty takes mu, too. So the change either belongs to the session in which the program had its
+// locks, or fails here.
 func (f *file) lockForChange(ctx context.Context) error {
 	fence := losses.FenceOf(ctx)
 	f.mu.Lock()
@@ -116,7 +118,11 @@ func (f *file) lockForChange(ctx context.Context) error {
 		}
 		f.mu.Lock()
 	}
-	return nil
+	err := interrupt.GuardOf(ctx).BeginChange()
+	if err != nil {
+		f.mu.Unlock()
+	}
+	return err
 }
 
 // flushIfSequential records a write, and starts to flush sequential writes piece by piece. The

@@ -294,8 +294,8 @@ func (d *Data) Forget(ino lcfs.Ino) {
 
 // Append writes p at the end that the file has at the moment of the commit, and waits until p is
 // durable and committed. It serves files that several mounts append to. Append does not retain p.
-// After an error of Kind Interrupted, the write may still take effect; Append calls over once it
-// cannot any more.
+// No signal ends that wait (package interrupt). If ctx ends for another reason, the write may still
+// take effect after the error; Append calls over once it cannot any more.
 func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, p []byte, mtime int64,
 	over func()) error {
 	started := false

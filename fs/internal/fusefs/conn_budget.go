@@ -107,7 +107,7 @@ func (c *conn) standInForReaders() {
 	defer c.mu.Unlock()
 	for _, w := range c.waiting {
 		if !w.interrupted && c.askForInterrupt(w.unique) == nil {
-			w.interrupt()
+			w.noteSignal()
 		}
 	}
 }

@@ -4,15 +4,18 @@ import (
 	"bytes"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/interrupt"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
 )
 
@@ -116,15 +119,21 @@ func (r *request) length() uint32 { return min(argsOf[fuse.InHeader](r).Length, 
 // that the request is going to wait. From then on other goroutines read the next requests, and an
 // interrupt can end this one.
 type call struct {
-	conn            *conn
-	unique          uint64
-	opcode          uint32
-	node            uint64
-	thread          uint32 // the calling thread; 0: it is outside this pid namespace
-	eager           bool   // an interrupt ends the request at once
-	brief           bool   // the request does not wait for unreachable masters; see cutOff
-	writesBack      bool   // see request.isWriteBack
-	uninterruptible bool   // the previous process may have made the change, so no interrupt ends the request
+	conn       *conn
+	unique     uint64
+	opcode     uint32
+	node       uint64
+	thread     uint32 // the calling thread; 0: it is outside this pid namespace
+	eager      bool   // an interrupt ends the request at once
+	brief      bool   // the request does not wait for unreachable masters; see cutOff
+	writesBack bool   // see request.isWriteBack
+	mayBeDone  bool   // the previous process may have made the change
+
+	purpose  purpose
+	target   lcfs.Ino // see request.targetIno
+	guard    interrupt.Guard
+	killed   atomic.Bool // see endKilledCall
+	answered atomic.Bool // see claimAnswer
 
 	party shares.Party // set by the handlers whose operations need a share
 	fence losses.Fence // see admitRequest
@@ -150,7 +159,7 @@ var _ context.Context = (*call)(nil)
 // Deadline is never set.
 func (c *call) Deadline() (t time.Time, ok bool) { return t, false }
 
-// Value has only the request's note, its party and its fence.
+// Value has only the request's note, its party, its fence and its guard.
 func (c *call) Value(key any) any {
 	switch key.(type) {
 	case handover.NoteKey:
@@ -159,6 +168,8 @@ func (c *call) Value(key any) any {
 		return &c.party
 	case losses.FenceKey:
 		return &c.fence
+	case interrupt.GuardKey:
+		return &c.guard
 	}
 	return nil
 }
@@ -187,14 +198,6 @@ func (c *call) hasWaited() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.done != nil
-}
-
-// interrupt records that a signal came for the waiting request. The caller holds conn.mu.
-func (c *call) interrupt() {
-	c.interrupted = true
-	if c.eager {
-		c.cancel()
-	}
 }
 
 func (c *call) cancel() {

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	patience  = 3 * time.Second      // how long a request may wait before an interrupt ends it
+	patience  = 3 * time.Second      // how long a request may wait before a signal ends it
 	spares    = 8                    // buffers kept for later readers
 	lookEvery = 5 * time.Millisecond // how often a busy reader checks whether it needs help
 )
@@ -49,6 +49,9 @@ type conn struct {
 	waitsForServers func() bool
 	mostReaders     int // each has two buffers
 
+	interruptionOf func(thread uint32) caller.Interruption
+	keepLocks      func(lcfs.Ino) // see ops.KeepLocksUntilDecided
+
 	running sync.WaitGroup
 	ended   chan struct{} // closed when all goroutines have ended
 	usable  sync.RWMutex  // read-locked to use fd outside these goroutines; close locks it for good
@@ -66,6 +69,8 @@ type conn struct {
 	waiting map[uint64]*call // requests that wait, by the kernel's number; guarded by mu
 	dead    bool             // guarded by mu
 	lost    chan struct{}    // closed when dead is set
+	// the seconds that remain of exitSeconds since the last kill; guarded by mu
+	exitsExpected int
 }
 
 func newConn(fd int, cfg Config) (*conn, error) {
@@ -81,7 +86,7 @@ func newConn(fd int, cfg Config) (*conn, error) {
 		budget: newWaitBudget(limit), waitsForServers: cfg.WaitsForServers, mostReaders: int(limit / maxWrite / 2),
 		buffers: inBuffers{cfg.Shared, make(chan *inBuffer, spares)}, ended: make(chan struct{}),
 		spare: make(chan *request, spares), waiting: map[uint64]*call{}, lost: make(chan struct{}),
-		top: cmp.Or(cfg.Top, lcfs.RootIno), isLocal: cfg.IsLocal}, nil
+		top: cmp.Or(cfg.Top, lcfs.RootIno), isLocal: cfg.IsLocal, interruptionOf: caller.InterruptionOf}, nil
 }
 
 // nodeOf returns the kernel's number for an inode. The kernel calls the top of every mount 1, so
@@ -250,7 +255,8 @@ func (c *conn) beginCall(r *request) {
 	h := argsOf[fuse.InHeader](r)
 	r.conn, r.unique, r.opcode, r.node, r.thread = c, h.Unique, h.Opcode, h.NodeId, h.Pid
 	r.readAt, r.kind, r.brief, r.writesBack = time.Now(), tally.None, false, r.isWriteBack()
-	r.eager = r.mayWaitForLock()
+	r.eager, r.purpose, r.target = r.mayWaitForLock(), r.findPurpose(), r.targetIno()
+	r.guard.Init(c.lost)
 	r.cost, r.oldPages = int64(waitCost+cap(r.in)+r.written), r.payload(maxWrite)[page:max(page, r.written)]
 	if c.holder != nil {
 		r.note = &r.ownNote
@@ -278,14 +284,25 @@ func (r *request) answer(status fuse.Status) {
 	_, _ = unix.Write(r.conn.fd, r.out[:size])
 }
 
+// writeStatus sends an answer that has only an error.
+func (c *conn) writeStatus(unique uint64, status unix.Errno) error {
+	h := fuse.OutHeader{Status: -int32(status), Unique: unique}
+	h.Length = uint32(unsafe.Sizeof(h))
+	_, err := unix.Write(c.fd, bytesOf(&h))
+	return err
+}
+
 // beginWait is called when a request begins to wait. It returns false if the mount has gone, so
 // that no answer is needed.
 func (c *conn) beginWait(w *call) bool {
 	c.budget.charge(w)
 	c.mu.Lock()
 	c.waiting[w.unique] = w
-	dead := c.dead
+	dead, mayBeExit := c.dead, w.opcode == opFlush && c.exitsExpected > 0
 	c.mu.Unlock()
+	if mayBeExit { // a killed program may have thousands of files
+		c.running.Go(func() { c.checkExit(w) })
+	}
 	c.order.markHandled(w.unique)
 	if w.spareBuffer != nil {
 		c.buffers.put(w.spareBuffer)
@@ -306,18 +323,6 @@ func (c *conn) endWait(w *call) {
 	c.mu.Unlock()
 	c.budget.refund(w)
 	w.cancel()
-}
-
-// interrupt records that a signal came for a waiting request.
-func (c *conn) interrupt(r *request) fuse.Status {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	w := c.waiting[argsOf[fuse.InterruptIn](r).Unique]
-	if w == nil {
-		return fuse.EAGAIN // the kernel asks again, unless the request is answered before
-	}
-	w.interrupt()
-	return noReply
 }
 
 // markDead ends all requests that wait.
@@ -369,10 +374,8 @@ func (c *conn) tickEverySecond(everySecond func(context.Context)) {
 	}
 }
 
-// checkWaiting cancels interrupted requests that have waited for longer than patience; the kernel
-// reports only the first signal. Each check counts as a second, so a stall of the process is no
-// wait. checkWaiting also starts a reader if none is reading, which happens when an operation waits
-// without calling Done.
+// checkWaiting starts a reader if none is reading, which happens when an operation waits without
+// calling Done. It then looks for signals.
 func (c *conn) checkWaiting() {
 	if c.reading.Load() == 0 {
 		c.startReader()
@@ -380,17 +383,5 @@ func (c *conn) checkWaiting() {
 	if c.budget.isSpent() {
 		c.standInForReaders()
 	}
-	var late []*call
-	c.mu.Lock()
-	for _, w := range c.waiting {
-		if w.waited += time.Second; w.interrupted && !w.uninterruptible && w.waited > patience {
-			late = append(late, w)
-		}
-	}
-	c.mu.Unlock()
-	for _, w := range late {
-		if !caller.IsOnlyPreempted(w.thread) {
-			w.cancel()
-		}
-	}
+	c.checkSignals()
 }

@@ -89,8 +89,8 @@ func (c *cutOff) advanceRecheck(conn *conn) {
 // confirmRights returns ESTALE if the kernel may have admitted a request with outdated rights of
 // the top. It waits for the masters if only they can tell.
 func (c *cutOff) confirmRights(r *request) error {
-	// an uninterruptible request has passed this check in the previous process
-	if r.uninterruptible || !r.needsRightsOfTop() {
+	// a request that may be done has passed this check in the previous process
+	if r.mayBeDone || !r.needsRightsOfTop() {
 		return nil
 	}
 	if err := c.compareRights(r, c.assumedRights()); err != nil {

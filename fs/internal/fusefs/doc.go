@@ -141,15 +141,36 @@
 // or its operation uses the request's handover.Note. The next process does not know what the kernel
 // has cached, and has the kernel drop the pages of each file at its next use.
 //
-// # Interrupts
+// # Signals
 //
-// The kernel forwards every signal that arrives while a request waits, even if the program goes on
-// afterwards (Go programs send themselves many signals). A request that has taken effect must not
-// report EINTR. So an interrupt ends a request only under two conditions. The request must still
-// wait after the time patience, which means that a server is unreachable. And the program must have
-// a pending signal other than the one with which Go's scheduler preempts threads. A request that
-// waits for a lock ends at once; the kernel repeats it if the program's signal handler asks for
-// that.
+// The kernel reports the first signal that arrives while a request waits, even if the program goes
+// on afterwards, and passes EINTR on. No program expects that error from a disk. So once a request
+// has waited for the time patience, the mount looks up the program's pending signals each second
+// (conn_interrupt.go, caller.InterruptionOf):
+//
+//	the program is                 a request without a change  one whose change may take effect
+//	killed                         EINTR                       early answer
+//	asked to end, with a handler   EINTR, but see purpose      waits
+//	paused for a sleep, or hidden  EINTR                       waits; a release: early answer
+//	anything else                  waits                       waits
+//
+// Package interrupt decides whether a request has a change. A wait for a lock gets EINTR at once,
+// after any signal; the kernel repeats it if the program's signal handler asks for that.
+//
+// The kernel cannot end a thread whose request the mount has read. So a killed program gets an
+// early answer, while the handler goes on. The kernel then releases its own locks of the inodes:
+//
+//	danger                                     rule
+//	the handler undoes later calls             it begins no further change, and repeats none
+//	the next lock holder misses the change     unlocks wait; see ops.KeepLocksUntilDecided
+//	an append lands after a truncation         truncations and appends wait for it
+//	the kernel never releases a new handle     discardAnswer closes it
+//	the kernel has another size or other       discardAnswer doubts the kernel's cache
+//	pages than the handler has recorded
+//	the exit waits in FLUSH, with no signal    the mount inspects the program of each late FLUSH
+//	the mount ends                             the handler stops waiting; a program gets EIO
+//
+// A program that exits by itself waits in FLUSH, because its parent may rely on the files.
 //
 // All goroutines end with the mount, and Server.Wait waits for them. After Server.Refuse, the
 // readers stay until the process ends, and touch only the connection.

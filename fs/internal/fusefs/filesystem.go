@@ -114,6 +114,7 @@ const (
 	opWrite         = 16
 	opRelease       = 18
 	opFsync         = 20
+	opFlush         = 25
 	opReleaseDir    = 29
 	opFsyncDir      = 30
 	opSetlk         = 32
@@ -158,7 +159,11 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	r.noteChangeCounts()
 	op := operations[h.Opcode].name
 	r.kind = operations[h.Opcode].kind
-	err := fs.runOperation(r, op)
+	err := r.adjustInterruption(fs.runOperation(r, op))
+	if r.hasWaited() && !r.claimAnswer() {
+		fs.discardAnswer(r, err)
+		return noReply
+	}
 	if err == nil {
 		fs.places.noteAnswer(r)
 	}

@@ -222,6 +222,17 @@ func (s *Server) OutdatePages(ino lcfs.Ino) {
 	}
 }
 
+// doubtKernelCache makes the next answer with attributes drop the kernel's pages of a file, and
+// tell the kernel the size. A handler has recorded an answer that the kernel has not got.
+func (h *handles) doubtKernelCache(ino lcfs.Ino) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if c := h.caches[ino]; c != nil {
+		c.state = unknown
+		c.setReported(fileVersion{read: unknown})
+	}
+}
+
 // writeBypassingCache runs a write that does not go through the kernel's pages of a file, and makes
 // the kernel drop the pages from off on. Linux 6.1 would keep them. Linux 6.12 drops them after the
 // answer, but other programs may learn the new size before that.

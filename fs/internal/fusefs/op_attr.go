@@ -18,6 +18,9 @@ func (fs *filesystem) getattr(r *request) error {
 	if forRead {
 		defer fs.files.handles.noteGetattr(r.ino(), r.thread)()
 	}
+	if fs.creators.take(r.ino(), r.thread) {
+		_ = r.guard.BeginChange() // after an interruption, stat fails or has no need to wait
+	}
 	a, err := fs.stat(r, !forRead)
 	if err != nil {
 		return err

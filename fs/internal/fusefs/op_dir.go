@@ -81,14 +81,22 @@ func (d *dirs) dropStaleCache(r *request, a *ops.Attr) {
 }
 
 func (d *dirs) releasedir(r *request) error {
-	if d.handles.removeDir(argsOf[fuse.ReleaseIn](r).Fh) {
-		d.vol.CloseDir(r.ino())
-	}
+	d.closeDir(argsOf[fuse.ReleaseIn](r).Fh, r.ino())
 	return nil
 }
 
+func (d *dirs) closeDir(fh uint64, ino lcfs.Ino) {
+	if d.handles.removeDir(fh) {
+		d.vol.CloseDir(ino)
+	}
+}
+
 func (d *dirs) fsyncdir(r *request) error {
-	return d.vol.FsyncDir(r.call, d.handles.dir(argsOf[fuse.FsyncIn](r).Fh).File)
+	h := d.handles.dir(argsOf[fuse.FsyncIn](r).Fh)
+	if h == nil {
+		return errHandleGone
+	}
+	return d.vol.FsyncDir(r.call, h.File)
 }
 
 // lastDot is the last of the fixed cookies and offsets: 0 is the beginning, 1 follows ".", and 2
@@ -127,6 +135,9 @@ func cookieAt(off uint64) uint64 {
 // it reads the directory again, as rewinddir(3) requires.
 func (d *dirs) nextEntries(r *request, in *fuse.ReadIn) (list []metadata.Entry, err error) {
 	h, cookie := d.handles.dir(in.Fh), cookieAt(in.Offset)
+	if h == nil {
+		return nil, errHandleGone
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err := d.cutOff.confirmListing(r, h); err != nil {

@@ -50,10 +50,8 @@ func (fs *filesystem) runDurably(r *request, op string, do func(*filesystem, *re
 	} else if op == "setattr" {
 		(*fuse.AttrOut)(answer).SetTimeout(0)
 	}
-	if err != nil && op == "create" { // the kernel releases only the handles that it has got
-		_ = fs.closeHandle(r, (*fuse.CreateOut)(answer).Fh, lcfs.Ino(entry.NodeId))
-	} else if err != nil && op == "open" {
-		_ = fs.closeHandle(r, (*fuse.OpenOut)(answer).Fh, r.ino())
+	if err != nil {
+		fs.closeAnswerHandle(r)
 	}
 	if kind := lcfs.KindOf(err); err == nil || kind == lcfs.NoSpace || kind == lcfs.Quota {
 		return err

@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"cmp"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -18,6 +19,8 @@ type files struct {
 	handles *handles
 	locks   *fileLocks
 	syncer  *mappingSyncer
+
+	creators creators
 }
 
 func (f *files) create(r *request) error {
@@ -50,7 +53,7 @@ func (f *files) tmpfile(r *request) error {
 // admitCreate refuses a request to create and open a file, if its party has its share of the
 // handles. A request that the previous process may have carried out goes on.
 func (f *files) admitCreate(r *request) error {
-	if r.uninterruptible || !f.handles.areHandlesScarce() {
+	if r.mayBeDone || !f.handles.areHandlesScarce() {
 		return nil
 	}
 	return f.handles.admitOpen(r, ops.FindProject(r.call, f.vol, r.ino()))
@@ -61,6 +64,9 @@ func (f *files) answerCreate(r *request, a *ops.Attr, file ops.File, err error) 
 	if err == nil {
 		out := resultOf[fuse.CreateOut](r)
 		r.fillEntry(a, &out.EntryOut)
+		if out.EntryOut.AttrTimeout() == 0 {
+			f.creators.add(a.Ino, r.thread)
+		}
 		in := argsOf[fuse.CreateIn](r)
 		_ = f.handles.admitOpen(r, file.Project()) // admitCreate has decided
 		f.handles.addFile(r.call, file, in.Flags, f.handles.sight.CanInspect(r.uidInHeader(), r.thread), &out.OpenOut)
@@ -212,17 +218,17 @@ func (f *files) keepsSetID(r *request, ino lcfs.Ino) bool {
 // flush comes at each close of a descriptor, unless the handle has FOPEN_NOFLUSH.
 func (f *files) flush(r *request) error {
 	in := argsOf[fuse.FlushIn](r)
-	var err error
 	h := f.handles.get(in.Fh)
+	// Locks go first, so that a later request of their owner finds the release under way. The
+	// release of a lock commits the file, too.
+	dropErr := f.vol.DropLocks(r.call, r.ino(), in.LockOwner)
+	f.locks.owners.noteFlush(r.call, in.Fh, in.LockOwner)
+	var err error
 	if !h.reads { // a read-only handle has nothing to commit
 		err = f.vol.FlushFile(r.call, h.File)
 	}
 	r.noteWriteBack(h)
-	if e := f.vol.DropLocks(r.call, r.ino(), in.LockOwner); err == nil {
-		err = e
-	}
-	f.locks.owners.noteFlush(r.call, in.Fh, in.LockOwner)
-	return err
+	return cmp.Or(err, dropErr)
 }
 
 // release comes when the last descriptor of a handle is closed.

@@ -144,10 +144,7 @@ func (c *conn) isUnanswered(unique uint64) bool {
 // askForInterrupt asks the kernel to repeat a request's interrupt, whose number is odd. The error
 // is EINVAL if the request is open and not interrupted. See fuse_dev_do_write.
 func (c *conn) askForInterrupt(unique uint64) error {
-	h := fuse.OutHeader{Status: -int32(unix.EAGAIN), Unique: unique | 1}
-	h.Length = uint32(unsafe.Sizeof(h))
-	_, err := unix.Write(c.fd, bytesOf(&h))
-	return err
+	return c.writeStatus(unique|1, unix.EAGAIN)
 }
 
 // Resume begins to serve an inherited mount, with the requests that are open. fault says that the
@@ -233,9 +230,12 @@ func (s *Server) runInherited(in *inheritedRequest, waits chan struct{}, do func
 	r := c.getRequest()
 	r.in, r.spareBuffer = in.in, nil
 	c.beginCall(r)
-	r.note, r.begunToWait, r.uninterruptible = in.note, waits, in.held.Ino != 0
+	r.note, r.begunToWait, r.mayBeDone = in.note, waits, in.held.Ino != 0
+	if r.mayBeDone {
+		_ = r.guard.BeginChange() // a new call is not interrupted
+	}
 	c.readers.Add(1) // conn.beginWait takes the request for a reader's
-	if settled := ops.Settled(s.fs.vol); settled != nil && r.uninterruptible {
+	if settled := ops.Settled(s.fs.vol); settled != nil && r.mayBeDone {
 		r.Done()
 		select {
 		case <-settled:

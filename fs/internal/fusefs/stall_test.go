@@ -8,6 +8,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/handover"
 	"lcfs/internal/wait"
@@ -58,7 +59,7 @@ func TestWaitForMoveSkipsStall(t *testing.T) {
 func TestInterruptSkipsStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &call{interrupted: true, done: make(chan struct{})}
-		c := &conn{waiting: map[uint64]*call{2: w}}
+		c := &conn{waiting: map[uint64]*call{2: w}, interruptionOf: caller.InterruptionOf}
 		c.reading.Store(1)
 		c.budget = new(waitBudget)
 		c.budget.limit.Store(1)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/fs/internal/interrupt"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/quota"
 	"lcfs/fs/internal/shares"
@@ -235,11 +236,21 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 			return err
 		}
 	}
+	var guard *interrupt.Guard
+	if tx.writes {
+		guard = interrupt.GuardOf(ctx)
+	}
 	for range maxTries {
 		if err := v.waitUntilRunnable(ctx, tx); err != nil {
 			return err
 		}
+		if err := guard.BeginChange(); err != nil {
+			return err
+		}
 		err := runTxOnce(tx, fn)
+		if !tx.wrote {
+			guard.WithdrawChange()
+		}
 		switch {
 		case tx.miss != nil:
 			if err := v.fetchMissing(ctx, tx); err != nil {
@@ -262,14 +273,10 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 			v.journal.scheduleNextBatch()
 			return nil
 		default:
-			tx.b.tenure = v.tenures.countChange(tx.b, v.fetch.roundTrip())
-			err := v.journal.sendAlone(ctx, tx.b)
-			if err != nil && tx.held != 0 {
-				v.closeHandle(tx.held)
-			}
-			if lcfs.KindOf(err) != lcfs.Conflict {
+			if err := v.commitAlone(ctx, tx); lcfs.KindOf(err) != lcfs.Conflict {
 				return err
 			}
+			guard.WithdrawChange()
 			if err := v.prepareRetry(ctx, tx); err != nil {
 				return err
 			}
@@ -277,6 +284,17 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	}
 	err := lcfs.Errorf("metadata", lcfs.Corrupt, "the masters' answers do not fit together after %d tries", maxTries)
 	v.endSession(err)
+	return err
+}
+
+// commitAlone sends the change of a Tx that bypasses the journal, and returns the masters' answer.
+// mu is held, but not while waiting.
+func (v *DB) commitAlone(ctx context.Context, tx *Tx) error {
+	tx.b.tenure = v.tenures.countChange(tx.b, v.fetch.roundTrip())
+	err := v.journal.sendAlone(ctx, tx.b)
+	if err != nil && tx.held != 0 {
+		v.closeHandle(tx.held)
+	}
 	return err
 }
 

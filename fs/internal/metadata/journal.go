@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"lcfs/fs/internal/interrupt"
 	"lcfs/fs/internal/losses"
 	"lcfs/internal/handover"
 	"lcfs/internal/wait"
@@ -165,14 +166,19 @@ func (j *journal) dropRefusedNodes(b *batch, why error) {
 
 // sendAlone sends a change by itself and waits for the answer. The nodes of the change are busy
 // meanwhile. mu is not held while waiting. sendAlone ignores cancellation: a change that may still
-// take effect must not be reported as interrupted.
+// take effect must not be reported as interrupted. A request of the kernel stops waiting when its
+// mount has ended.
 func (j *journal) sendAlone(ctx context.Context, b *batch) error {
 	ctx.Done() // tells package fusefs that the operation blocks
 	j.queueAlone(b)
 	return j.cache.runUnlocked(func() error {
 		j.master.Send()
-		<-b.done
-		return b.err
+		select {
+		case <-b.done:
+			return b.err
+		case <-interrupt.GuardOf(ctx).MountEnd():
+			return lcfs.Errorf("wait for master", lcfs.Unavailable, "the mount has ended, and the change may still take effect")
+		}
 	})
 }
 

@@ -32,6 +32,9 @@
 // The next process may run an operation again. An operation that must not take effect twice begins
 // with inheritedChange, and calls completeRequest in its transaction (inherit.go).
 //
+// A signal ends an operation only before its first change; see package interrupt. A lock that is
+// granted after its request has failed goes back to the masters (lock_interrupted.go).
+//
 // mtime and ctime follow POSIX. atime changes only when a program sets it, as with the mount option
 // noatime.
 //

@@ -3,9 +3,6 @@ package ops
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
-	"sync"
 
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
@@ -44,14 +41,19 @@ type File struct {
 // openFiles serves the open files and directories: it reads and writes their content, and commits
 // the content in time for the next open on any mount.
 type openFiles struct {
-	inodes  *inodes
-	db      *metadata.DB
-	data    *filedata.Data
-	losses  *losses.Log
-	space   *freeSpace
-	quotas  quotas
-	rules   ruleFinder
-	appends appendTracker
+	inodes *inodes
+	db     *metadata.DB
+	data   *filedata.Data
+	losses *losses.Log
+	space  *freeSpace
+	quotas quotas
+	rules  ruleFinder
+
+	// An append under a lease first finds the end of the file, which may take a request, and then
+	// writes there.
+	leasedAppends underWay[lcfs.Ino]
+	// An append without a lease may outlive its call, and so the kernel's lock of the file.
+	sentAppends underWay[lcfs.Ino]
 
 	truncated truncatedFiles
 }
@@ -226,12 +228,18 @@ func (o *openFiles) claimAndWrite(ctx context.Context, f File, off int64, p []by
 // append writes at the end of a file. Under a write lease that is the current end; otherwise it is
 // the end at the time of the commit.
 func (o *openFiles) append(ctx context.Context, f File, rules filedata.Rules, p []byte, claim *quota.Claim) error {
-	done := o.appends.begin()
+	if err := awaitSteps(ctx, o.sentAppends.list(f.Ino)); err != nil {
+		return err
+	}
+	done := o.leasedAppends.begin(f.Ino)
 	if !o.db.Owns(f.Ino) {
 		done()
-		held := *claim // an interrupted append outlives this call
+		held, end := *claim, o.sentAppends.begin(f.Ino)
 		*claim = quota.Claim{}
-		return o.data.Append(ctx, f.Ino, f.FID, rules, p, o.db.Now(), held.End)
+		return o.data.Append(ctx, f.Ino, f.FID, rules, p, o.db.Now(), func() {
+			held.End()
+			end()
+		})
 	}
 	defer done()
 	a, err := o.inodes.GetAttr(ctx, f.Ino)
@@ -241,37 +249,11 @@ func (o *openFiles) append(ctx context.Context, f File, rules filedata.Rules, p 
 	return o.data.WriteAtEnd(ctx, f.Ino, f.FID, rules, a.Size, p, o.db.Now())
 }
 
-// appendTracker tracks the appends in progress under a lease. An append first finds the end of the
-// file, which may take a request, and then writes there. Its channel is closed when it is done.
-type appendTracker struct {
-	mu    sync.Mutex
-	under map[chan struct{}]struct{} // guarded by mu
-}
-
-func (a *appendTracker) begin() (done func()) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.under == nil {
-		a.under = map[chan struct{}]struct{}{}
-	}
-	ended := make(chan struct{})
-	a.under[ended] = struct{}{}
-	return func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		delete(a.under, ended)
-		close(ended)
-	}
-}
-
 // Appended waits for the appends in progress, which may have found the end of their file under a
 // lease that has been recalled since. Their data must be flushed before the mount returns the
 // lease.
 func (o *openFiles) Appended() {
-	o.appends.mu.Lock()
-	under := slices.Collect(maps.Keys(o.appends.under))
-	o.appends.mu.Unlock()
-	for _, ended := range under {
+	for _, ended := range o.leasedAppends.listAll() {
 		<-ended
 	}
 }

@@ -29,6 +29,9 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	if err := v.db.AwaitPromise(ctx, ino); err != nil {
 		return err
 	}
+	if err := awaitSteps(ctx, v.sentAppends.list(ino)); err != nil {
+		return err
+	}
 	before, _, _ := v.data.PendingAttrs(ino) // the size that programs have seen
 	for done := false; !done; {
 		first := size        // the new size must not be committed before the bytes below it

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/fs/internal/interrupt"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/shares"
@@ -36,14 +37,16 @@ type heldLocks struct {
 	master Locker
 	files  *openFiles
 
+	dropping  underWay[lcfs.Ino] // the calls of DropLocks
+	releasing underWay[holding]  // the releases of each owner
+	undecided underWay[lcfs.Ino] // the changes of killed programs; see KeepLocksUntilDecided
+
 	mu    sync.Mutex // guards the fields below; not held during a request to the masters
 	table lockTable
 	lost  *lostLocks
 	// unanswered requests; the answer to an interrupted request may come late, or never
-	asked map[holding][]*lockRequest
-	waits *shares.Pool // has the unanswered requests that may wait
-	// each channel is closed once the locks of a closed file have been released
-	dropping  map[lcfs.Ino][]<-chan struct{}
+	asked     map[holding][]*lockRequest
+	waits     *shares.Pool // has the unanswered requests that may wait
 	uses      map[locks.File]*lockUse
 	leases    *shares.Pool       // has uses
 	unlocking map[locks.File]int // unlock requests in flight to the masters
@@ -55,11 +58,16 @@ type lockRequest struct {
 	ctx   context.Context // ends when the program is interrupted
 	party shares.Party
 	waits int64 // 1 if the request may wait
+
+	// guarded by heldLocks.mu
+	isNew     bool // the program knows of no lock of its own in the range
+	isGranted bool
+	hasFailed bool // the program has got an error before the masters' answer
 }
 
 func newHeldLocks(m Locker, files *openFiles) *heldLocks {
 	return &heldLocks{master: m, files: files, table: newLockTable(), asked: map[holding][]*lockRequest{},
-		lost: newLostLocks(), waits: shares.NewPool(locks.MaxWaits), dropping: map[lcfs.Ino][]<-chan struct{}{},
+		lost: newLostLocks(), waits: shares.NewPool(locks.MaxWaits),
 		uses: map[locks.File]*lockUse{}, leases: shares.NewPool(maxLeases), unlocking: map[locks.File]int{}}
 }
 
@@ -81,7 +89,7 @@ func LockAndStat(ctx context.Context, v *Volume, l locks.Lock, wait bool) (Attr,
 }
 
 func (h *heldLocks) lockAndStat(ctx context.Context, l locks.Lock, wait bool) (Attr, error) {
-	dropping := h.pendingDrops(l.Ino)
+	dropping := h.dropping.list(l.Ino)
 	if !wait && len(dropping) == 0 && h.hasLocalConflict(l) {
 		return Attr{}, lcfs.E("lock", lcfs.Locked, nil)
 	}
@@ -91,12 +99,14 @@ func (h *heldLocks) lockAndStat(ctx context.Context, l locks.Lock, wait bool) (A
 	isFirst := !h.hasAnyLock(l)
 	err := h.requestLock(ctx, l, wait)
 	mayBeFreeSoon := !wait && len(dropping) > 0 && lcfs.KindOf(err) == lcfs.Locked
-	if mayBeFreeSoon && awaitAllClosed(ctx, dropping) {
+	if mayBeFreeSoon && awaitSteps(ctx, dropping) == nil {
 		err = h.requestLock(ctx, l, false)
 	}
 	if err != nil {
 		return Attr{}, err
 	}
+	ctx, endShield := interrupt.Shield(ctx) // EINTR would hide that the program has the lock
+	defer endShield()
 	// The request may have waited through the end of the session, behind a lock that is lost now.
 	// Its program must not begin work of which only a part would fail.
 	if fence := losses.FenceOf(ctx); fence.IsClosed() {
@@ -149,22 +159,20 @@ func (h *heldLocks) hasLocalConflict(l locks.Lock) bool {
 	return found && !(l.Flock && h.table.Has(l))
 }
 
-// awaitAllClosed waits until all channels are closed. It returns false if ctx ends first.
-func awaitAllClosed(ctx context.Context, dropping []<-chan struct{}) bool {
-	for _, done := range dropping {
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
-}
-
 // requestLock decides a request locally under a lease, or sends it to the masters.
 func (h *heldLocks) requestLock(ctx context.Context, l locks.Lock, wait bool) error {
 	h.mu.Lock()
-	if h.mayDecideLocally(ctx, &l, wait) {
+	isLocal := h.mayDecideLocally(ctx, &l, wait)
+	// A release under way would take the new lock with it. The owner may even be another program,
+	// because the kernel soon reuses the id of a killed one.
+	if releases := h.releasing.list(fileAndOwnerOf(&l)); len(releases) > 0 {
+		h.mu.Unlock()
+		if err := awaitSteps(ctx, releases); err != nil {
+			return err
+		}
+		return h.requestLock(ctx, l, wait)
+	}
+	if isLocal {
 		defer h.mu.Unlock()
 		return h.decideLocally(l, shares.PartyOf(ctx))
 	}
@@ -173,24 +181,29 @@ func (h *heldLocks) requestLock(ctx context.Context, l locks.Lock, wait bool) er
 	if r == nil {
 		return lcfs.E("lock", lcfs.NoLocks, nil)
 	}
-	return h.master.Lock(ctx, l, wait, func(err error) {
+	err := h.master.Lock(ctx, l, wait, func(err error) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		switch wanted := h.removeRequests(&l, func(other *lockRequest) bool { return other == r }); {
 		case !wanted: // DropLocks has released it meanwhile
 		case err == nil:
-			h.table.Put(l, r.party)
+			h.noteGrant(r)
 		case l.Flock: // a failed flock(2) drops the owner's earlier lock, if any
 			h.table.Unlock(l)
 		}
 	})
+	if lcfs.KindOf(err) == lcfs.Interrupted {
+		return h.settleInterrupted(r, err)
+	}
+	return err
 }
 
 // addRequest notes a request for the masters, or returns nil if its party has no room for it. The
 // request holds the room for its lock, so that the mount never has more locks than a hello may
 // list. mu is held.
 func (h *heldLocks) addRequest(ctx context.Context, l locks.Lock, wait bool) *lockRequest {
-	r := &lockRequest{Lock: l, ctx: ctx, party: h.table.findPayer(&l, shares.PartyOf(ctx))}
+	_, hasLock := h.table.Own(l)
+	r := &lockRequest{Lock: l, ctx: ctx, party: h.table.findPayer(&l, shares.PartyOf(ctx)), isNew: !hasLock}
 	if wait {
 		r.waits = 1
 	}
@@ -226,6 +239,10 @@ func (h *heldLocks) removeRequests(l *locks.Lock, which func(*lockRequest) bool)
 // Unlock releases locks. The next holder sees the data that was written under them. Kind NoLocks:
 // the call would split a lock of a party that has its share, and has released nothing.
 func (h *heldLocks) Unlock(ctx context.Context, l locks.Lock) error {
+	defer h.releasing.begin(fileAndOwnerOf(&l))()
+	ctx, endShield := interrupt.Shield(ctx)
+	defer endShield()
+	_ = awaitSteps(ctx, h.undecided.listAll()) // the release takes effect even if ctx has ended
 	err := h.files.commitUnlessDeferred(ctx, l.Ino)
 	if waitsForRoom(err) {
 		err = nil
@@ -260,41 +277,9 @@ func (h *heldLocks) unlockAtMasters(ctx context.Context, l locks.Lock) error {
 	return err
 }
 
-// pendingDrops returns channels that are closed once the current DropLocks calls on ino are done.
-func (h *heldLocks) pendingDrops(ino lcfs.Ino) []<-chan struct{} {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Clone(h.dropping[ino])
-}
-
-// beginDrop records that locks on ino are being released, until end is called.
-func (h *heldLocks) beginDrop(ino lcfs.Ino) (end func()) {
-	done := make(chan struct{})
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.dropping[ino] = append(h.dropping[ino], done)
-	return func() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		left := slices.DeleteFunc(h.dropping[ino], func(c <-chan struct{}) bool { return c == done })
-		if h.dropping[ino] = left; len(left) == 0 {
-			delete(h.dropping, ino)
-		}
-		close(done)
-	}
-}
-
-// removeInterrupted removes the interrupted requests of the owner of l, and reports whether there
-// were any. The masters may grant such a request although the owner no longer wants the lock.
-func (h *heldLocks) removeInterrupted(l locks.Lock) (found bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.removeRequests(&l, func(r *lockRequest) bool { return r.ctx.Err() != nil })
-}
-
 // DropLocks releases all locks that an owner has on a file.
 func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) error {
-	defer h.beginDrop(ino)()
+	defer h.dropping.begin(ino)()
 	ofFcntl := locks.Lock{Ino: ino, Owner: locks.Owner{ID: owner}, Range: lcfs.Range{Len: locks.End}}
 	ofFlock := ofFcntl
 	ofFlock.Flock = true
@@ -302,17 +287,16 @@ func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) e
 	wasDoubtful := [...]bool{h.lost.release(ofFcntl), h.lost.release(ofFlock)} // before anything waits
 	h.mu.Unlock()
 	for i, l := range [...]locks.Lock{ofFcntl, ofFlock} {
-		if h.removeInterrupted(l) {
-			now, cancel := context.WithCancel(ctx)
-			cancel() // a program that was killed must not wait for masters that are away
-			h.mu.Lock()
-			_ = h.unlockAtMasters(now, l)
-			h.mu.Unlock()
-		}
 		h.mu.Lock()
-		has := h.table.Has(l) || h.lost.table.Has(l)
+		wasInterrupted := h.removeInterrupted(l)
+		mayHaveLock := h.table.Has(l) || h.lost.table.Has(l) || wasDoubtful[i]
+		if wasInterrupted && !mayHaveLock {
+			now, cancel := context.WithCancel(ctx)
+			cancel() // the program has done nothing under that lock, and need not wait for the masters
+			_ = h.unlockAtMasters(now, l)
+		}
 		h.mu.Unlock()
-		if has || wasDoubtful[i] {
+		if mayHaveLock {
 			if err := h.Unlock(ctx, l); err != nil {
 				return err
 			}
@@ -324,7 +308,7 @@ func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) e
 // TestLock returns a lock that conflicts with l, or nil. It ignores the locks of a program that has
 // closed the file.
 func (h *heldLocks) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error) {
-	awaitAllClosed(ctx, h.pendingDrops(l.Ino))
+	_ = awaitSteps(ctx, h.dropping.list(l.Ino)) // the request below fails, too
 	h.mu.Lock()
 	leased := h.mayDecideLocally(ctx, &l, false)
 	other, found := h.table.Test(l)

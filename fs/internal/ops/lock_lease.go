@@ -43,7 +43,7 @@ func (h *heldLocks) mayDecideLocally(ctx context.Context, l *locks.Lock, wait bo
 	}
 	if asked := use.asked; asked != nil {
 		h.mu.Unlock()
-		awaitAllClosed(ctx, []<-chan struct{}{asked})
+		_ = awaitSteps(ctx, []<-chan struct{}{asked}) // the request then goes to the masters
 		h.mu.Lock()
 	}
 	if !use.leased {

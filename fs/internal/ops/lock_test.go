@@ -110,6 +110,101 @@ func testKilledWhileItWantsALock(t *testing.T) {
 	}
 }
 
+// TestLateGrantGoesBack has the masters grant a lock after its program has got EINTR. The program
+// keeps the lock only if it has asked again, and waits.
+func TestLateGrantGoesBack(t *testing.T) { harness.RunInVirtualTime(t, testLateGrantGoesBack) }
+
+func testLateGrantGoesBack(t *testing.T) {
+	w, slow := newWorld(t), &slowLocker{}
+	w.locker = slow
+	m := w.mount(t, false)
+	l := locks.Lock{Ino: root, Write: true, Owner: locks.Owner{ID: 1}, Range: lcfs.Range{Len: 1}}
+	interrupted, interrupt := context.WithCancel(bg)
+	interrupt()
+	for range 2 {
+		wantKind(t, "lock", m.Lock(interrupted, l, true), lcfs.Interrupted)
+	}
+	if slow.grantAll(); slow.unlocked != 1 || len(m.Locks()) > 0 {
+		t.Errorf("given back %d times, left %v", slow.unlocked, m.Locks())
+	}
+
+	wantKind(t, "lock", m.Lock(interrupted, l, true), lcfs.Interrupted)
+	again := make(chan error)
+	go func() { again <- m.Lock(bg, l, true) }()
+	slow.grantAll()
+	if must(t, <-again); slow.unlocked != 1 || len(m.Locks()) != 1 {
+		t.Errorf("given back %d times, left %v", slow.unlocked, m.Locks())
+	}
+}
+
+// slowLocker has masters that answer requests for locks only in grantAll.
+type slowLocker struct {
+	lateLocker
+	answers   []func()
+	unlocked  int
+	mayUnlock chan struct{} // if not nil, Unlock waits for it
+}
+
+func (l *slowLocker) Lock(ctx context.Context, _ locks.Lock, _ bool, took func(error)) error {
+	granted := make(chan struct{})
+	l.answers = append(l.answers, func() {
+		took(nil)
+		close(granted)
+	})
+	select {
+	case <-granted:
+		return nil
+	case <-ctx.Done():
+		return lcfs.E("lock", lcfs.Interrupted, ctx.Err())
+	}
+}
+
+func (l *slowLocker) Unlock(context.Context, locks.Lock) error {
+	if l.mayUnlock != nil {
+		<-l.mayUnlock
+	}
+	l.unlocked++
+	return nil
+}
+
+func (l *slowLocker) grantAll() {
+	synctest.Wait()
+	for _, answer := range l.answers {
+		answer()
+	}
+	l.answers = nil
+	synctest.Wait()
+}
+
+// TestLockAwaitsReleaseOfItsOwner: the kernel gives a new program the owner id of a killed one,
+// whose lock the mount has yet to release.
+func TestLockAwaitsReleaseOfItsOwner(t *testing.T) {
+	harness.RunInVirtualTime(t, testLockAwaitsReleaseOfItsOwner)
+}
+
+func testLockAwaitsReleaseOfItsOwner(t *testing.T) {
+	w, slow := newWorld(t), &slowLocker{mayUnlock: make(chan struct{})}
+	w.locker = slow
+	m := w.mount(t, false)
+	l := locks.Lock{Ino: root, Write: true, Owner: locks.Owner{ID: 1}, Range: lcfs.Range{Len: 1}}
+	results := make(chan error, 2)
+	go func() { results <- m.Lock(bg, l, false) }()
+	slow.grantAll()
+	must(t, <-results)
+	go func() { results <- m.DropLocks(bg, root, 1) }()
+	synctest.Wait()
+	go func() { results <- m.Lock(bg, l, false) }()
+	if synctest.Wait(); len(slow.answers) > 0 {
+		t.Error("the request may overtake the release")
+	}
+	close(slow.mayUnlock)
+	slow.grantAll()
+	must(t, <-results)
+	if must(t, <-results); len(m.Locks()) != 1 {
+		t.Error("the new program has lost its lock")
+	}
+}
+
 // countingLocker decides as the masters do, and counts what it is asked.
 type countingLocker struct {
 	noLeases

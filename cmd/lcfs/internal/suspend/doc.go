@@ -10,12 +10,13 @@
 // programs alone, because the way to the sleep may need them. It never stops the services for which
 // the sleep waits, the servers, or a FUSE filesystem's process and its children (search.go).
 //
-// To the mount, a stop is a signal, as is the kernel's own attempt to freeze. So the kernel repeats
-// a wait for a lock later, and a call that waits for unreachable servers fails with EINTR.
+// The kernel reports a stop to the mount as it reports a signal, and repeats a wait for a lock
+// later. The mount tells the pause from other signals by the debugger's name, which begins with
+// "lcfs". A call that waits for unreachable servers then fails with EINTR.
 //
-// Two things can still keep the machine awake. No signal ends a wait for a page that unreachable
-// servers have, so Pause just names that program. And a program may begin its first call just
-// before the kernel freezes it.
+// Two things can still keep the machine awake. The pause ends no wait for a page that unreachable
+// servers have, nor for a change that may still take effect; Pause just names such a program. And a
+// program may begin its first call just before the kernel freezes it.
 //
 // One goroutine searches, and another stops threads. The second is bound to its own thread, which
 // is the debugger. Both last as long as the process.

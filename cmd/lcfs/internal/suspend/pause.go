@@ -2,6 +2,7 @@ package suspend
 
 import (
 	"context"
+	"os"
 	"runtime"
 	"slices"
 	"sync/atomic"
@@ -61,6 +62,8 @@ func Pause(ctx context.Context, needed []string) (waiting []string, err error) {
 // even SIGKILL ends it.
 func stopThreads(tids <-chan int) {
 	runtime.LockOSThread()
+	// A mount knows the pause by this name, whatever the program's file is called.
+	_ = os.WriteFile("/proc/thread-self/comm", []byte("lcfs-sleep"), 0) // the usual name "lcfs" does, too
 	for tid := range tids {
 		// These fail if the thread has ended, or has a debugger, such as this one. Nothing here may
 		// wait for the thread: that would swallow the signal at which it has stopped.
