@@ -61,13 +61,11 @@ func TestSecondMountSharesProcess(t *testing.T) {
 		t.Helper()
 		h.run(t, "umount", h.mount(t, "second", "--zone=a"))
 		h.run(t, "umount", h.mount(t, "second"))
-		h.says(t, h.command("mount", "--verbose", second), 0, "only the first mount's --verbose")
-		h.run(t, "umount", second)
-		for _, option := range []string{"--zone=b", "--metrics=127.0.0.1:0", "--state-dir=" + h.path("@/other")} {
+		for _, option := range []string{"--verbose", "--zone=b", "--metrics=127.0.0.1:0", "--state-dir=" + h.path("@/other")} {
 			name, _, _ := strings.Cut(option, "=")
-			h.says(t, h.command("mount", option, second), 1, "share one process", name)
+			h.says(t, h.command("mount", option, second), 0, "only the first mount's "+name)
+			h.run(t, "umount", second)
 		}
-		h.says(t, h.command("mount", "--foreground", "-o", "zone=b", second), 1, "share one process", "--zone")
 	}
 	check()
 	h.run(t, "mount", "--replace", first)
@@ -88,7 +86,8 @@ func TestSecondMountBesideRelease06(t *testing.T) {
 	private := h.mount(t, "private", "--allow-other=false")
 	wantKernelOptions(t, private, "rw")
 	h.run(t, "umount", private)
-	h.says(t, h.command("mount", "--zone=a", private), 1, "older release", "--zone")
+	h.says(t, h.command("mount", "--zone=a", private), 0, "only the first mount's --zone")
+	h.run(t, "umount", private)
 	h.run(t, "umount", old)
 
 	first := h.mount(t, "first", "--read-only", "--allow-other=false", "-o", "noexec")

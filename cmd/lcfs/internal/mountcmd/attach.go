@@ -14,7 +14,6 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/membership"
-	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
@@ -34,17 +33,17 @@ func (s *mountSettings) attachToRunning(ctx context.Context, cmd *cobra.Command)
 		if owner == nil {
 			return false, nil
 		}
-		if err := s.checkCommonOptions(cmd, owner); err != nil && !owner.Ending {
-			return true, err
+		if s.Offsite != nil && !owner.Ending {
+			return true, cli.Fail("mount at "+s.point, errors.New("only the first mount of a local volume takes --offsite"),
+				"unmount the other mounts of "+s.dataDir+" first")
 		}
 		err := target.WarnIfSlow(owner).AddMount(ctx, s.point, s.Show)
 		if errors.Is(err, daemon.ErrOlder) {
 			return true, cli.Fail("mount at "+s.point, daemon.ErrOlder,
 				"unmount the other mounts of "+s.dataDir+" first, or upgrade them with 'lcfs mount --replace'")
 		}
-		if isQuiet := owner.Common == nil || !owner.Common.Verbose; err == nil && s.Verbose && isQuiet {
-			// no refusal, because 'mount -av' gives the option to each mount
-			cli.PrintWarning(cmd, "the mounts of a local volume share one log, so only the first mount's --verbose counts")
+		if err == nil {
+			s.warnOfCommonOptions(cmd, owner)
 		}
 		if err == nil && owner.IdentityDir != "" {
 			_ = membership.KeepMountPoint(owner.IdentityDir, s.point) // as in joinOwnCluster
@@ -62,40 +61,24 @@ func (s *mountSettings) attachToRunning(ctx context.Context, cmd *cobra.Command)
 	}
 }
 
-// checkCommonOptions refuses an option that applies to the whole process, unless owner has the same
-// value. The limit of memory, the cache and the profiles are documented as those of the process.
-func (s *mountSettings) checkCommonOptions(cmd *cobra.Command, owner *daemon.Client) error {
-	what, unmount := "mount at "+s.point, "unmount the other mounts of "+s.dataDir+" first"
-	refuse := func(flag, value string) error {
-		has := "no --" + flag
-		if value != "" {
-			has = "--" + flag + " " + cli.QuoteForShell(value)
-		}
-		return cli.Fail(what, errors.New("the mounts of a local volume share one process, which runs with "+has),
-			"leave out --"+flag+", or "+unmount)
-	}
-	if s.Offsite != nil {
-		return cli.Fail(what, errors.New("only the first mount of a local volume takes --offsite"), unmount)
-	}
-	if owner.IdentityDir != "" && cmd.Flags().Changed("state-dir") {
-		if dir := filepath.Dir(owner.IdentityDir); !isSameDir(dir, s.stateDir) {
-			return refuse("state-dir", dir)
-		}
-	}
-	common := cmp.Or(owner.Common, &daemon.CommonOptions{})
-	for _, o := range []struct{ flag, wanted, running string }{
-		{"zone", s.Zone, common.Zone}, {"metrics", s.Metrics, common.Metrics},
+// warnOfCommonOptions names the options of this command that apply to the whole process, unless
+// owner is known to have the same values. A refusal would leave the mount point bare at a boot.
+func (s *mountSettings) warnOfCommonOptions(cmd *cobra.Command, owner *daemon.Client) {
+	running := cmp.Or(owner.Common, &daemon.CommonOptions{})
+	hasSameState := owner.IdentityDir == "" || isSameDir(filepath.Dir(owner.IdentityDir), s.stateDir)
+	for _, o := range []struct {
+		flag    string
+		differs bool
+	}{
+		{"state-dir", cmd.Flags().Changed("state-dir") && !hasSameState},
+		{"zone", s.Zone != "" && s.Zone != running.Zone},
+		{"metrics", s.Metrics != "" && s.Metrics != running.Metrics},
+		{"verbose", s.Verbose && !running.Verbose},
 	} {
-		switch {
-		case o.wanted == "", o.wanted == o.running:
-		case owner.Common != nil:
-			return refuse(o.flag, o.running)
-		case settings.OnCommandLine(cmd, o.flag): // both mounts read the same configuration
-			return cli.Fail(what, daemon.ErrOlder,
-				"leave out --"+o.flag+", or upgrade the other mounts of "+s.dataDir+" with 'lcfs mount --replace'")
+		if o.differs {
+			cli.PrintWarning(cmd, "the mounts of a local volume share one process, so only the first mount's --%s counts", o.flag)
 		}
 	}
-	return nil
 }
 
 // isSameDir reports whether two paths lead to one directory.
