@@ -4,9 +4,10 @@
 //
 // Each cell has a new cluster with three masters, and four chunkservers in two zones. Each disk is
 // an ext4 image (drive_test.go). Programs of an ordinary user work in two mounts, and a watcher of
-// 'lcfs notify' runs. A cell checks these rules (day_test.go):
+// 'lcfs notify' runs. Four of the programs get a signal every 100 ms (test/harness/signals). A cell
+// checks these rules (day_test.go):
 //
-//  1. The programs see only a pause.
+//  1. The programs see only a pause: no call gets EINTR, and no change happens twice.
 //  2. The status names the part, and one message comes.
 //  3. The remedy in the status works.
 //  4. HEALTHY returns, a second message comes, and the disks hold just the wanted replicas.

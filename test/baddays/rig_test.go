@@ -16,6 +16,7 @@ import (
 	"lcfs/internal/status"
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
+	"lcfs/test/harness/signals"
 	"lcfs/test/heal"
 )
 
@@ -27,6 +28,11 @@ const (
 	destination = "offsite"        // the name of a drive
 	farZone     = "b"              // has victim and chunkserver-4
 )
+
+func TestMain(m *testing.M) {
+	signals.Main()
+	os.Exit(m.Run())
+}
 
 // rig is a cluster on drives, with the programs of a user.
 type rig struct {
@@ -42,6 +48,7 @@ type rig struct {
 	programs  *exec.Cmd
 	said      bytes.Buffer
 	ended     chan error
+	signalled *signals.Group
 
 	hungRuns []*exec.Cmd // see freezeDestination
 }
@@ -195,6 +202,7 @@ func (r *rig) startPrograms() {
 	r.ended = make(chan error, 1)
 	go func() { r.ended <- r.programs.Wait() }()
 	r.Cleanup(func() { _ = r.programs.Process.Kill() }) // they have mostly ended
+	r.signalled = signals.Start(r, "signalled", r.Mounts...)
 	r.awaitWork()
 }
 
@@ -225,6 +233,7 @@ func (r *rig) stopPrograms() {
 	if err := <-r.ended; err != nil {
 		r.Fatalf("the programs have failed: %v\n%s", err, &r.said)
 	}
+	r.Log(r.signalled.Stop())
 }
 
 // compareFiles reads all files in the second mount.

@@ -13,17 +13,21 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/test/harness"
 	"lcfs/test/harness/line"
+	"lcfs/test/harness/signals"
 )
 
 // The programs make their system calls in a child process. The test's process starts commands all
 // the time, and each of these would inherit and close the open files, which flushes their bytes.
+// The child gets signals all the time; the variable says whether their handler has SA_RESTART.
 const callsVariable = "LCFS_TEST_CALLS"
 
 // hangsAfter is far longer than any call or command takes, also on a busy machine.
 const hangsAfter = 3 * time.Minute
 
 func TestMain(m *testing.M) {
+	signals.Main()
 	if method := os.Getenv(counterVariable); method != "" {
 		if err := runCounter(os.Args[1], method); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -31,9 +35,9 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	if os.Getenv(callsVariable) != "" {
+	if restart := os.Getenv(callsVariable); restart != "" {
 		server := rpc.NewServer()
-		if err := server.Register(&Calls{}); err != nil {
+		if err := errors.Join(server.Register(&Calls{}), signals.Receive(restart == "true")); err != nil {
 			panic(err)
 		}
 		server.ServeConn(pipes{os.Stdin, os.Stdout})
@@ -62,8 +66,7 @@ func (p pipes) Close() error                { return errors.Join(p.out.Close(), 
 // starts: a call that hangs ends only with its mount.
 func startCalls(t *testing.T) *rpc.Client {
 	cmd := exec.Command(os.Args[0])
-	// a signal would end a call that waits for a server
-	cmd.Env, cmd.Stderr = append(os.Environ(), callsVariable+"=1", "GODEBUG=asyncpreemptoff=1"), os.Stderr
+	cmd.Env, cmd.Stderr = append(os.Environ(), fmt.Sprint(callsVariable, "=", harness.Seed(t)%2 == 0)), os.Stderr
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {

@@ -13,6 +13,10 @@
 // (programs_test.go). A model has the exact content of each file and snapshot (model_test.go). Most
 // of the time each program has bytes that it has not synced yet, so that every event meets some.
 //
+// These programs get a signal every 100 ms, with SA_RESTART if the seed is even. Package os hides
+// most EINTR from them, so each volume has four further programs, which get such signals and make
+// their system calls themselves (test/harness/signals).
+//
 // Each volume also has a copier: a machine that has joined, and has no mount (copier_test.go). It
 // puts and gets trees all the time, and changes files through SFTP. In a soak, some puts are
 // killed. Each file must then be old or new, and a later put must remove the drafts.

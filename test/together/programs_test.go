@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lcfs/test/harness"
+	"lcfs/test/harness/signals"
 )
 
 const (
@@ -73,7 +74,12 @@ func (r *rig) pause(f func()) {
 }
 
 // settle runs f between the steps of the programs, when these have synced and closed their files.
+// The programs with signals are not in the model, so they and their files are gone meanwhile.
 func (r *rig) settle(f func()) {
+	wereRunning := r.signalled != nil
+	if wereRunning {
+		r.stopSignalled()
+	}
 	r.pause(func() {
 		for _, v := range r.volumes {
 			for _, p := range v.programs {
@@ -82,6 +88,25 @@ func (r *rig) settle(f func()) {
 		}
 		f()
 	})
+	if wereRunning {
+		r.startSignalled()
+	}
+}
+
+func (r *rig) startSignalled() {
+	for _, v := range r.volumes {
+		v.signalled = signals.Start(r, "signalled", v.Mounts...)
+	}
+}
+
+func (r *rig) stopSignalled() {
+	for _, v := range r.volumes {
+		v.signalled.BeginStop()
+	}
+	for _, v := range r.volumes {
+		r.note("  %s", v.signalled.Stop())
+		v.signalled = nil
+	}
 }
 
 func (p *program) work(over <-chan struct{}, name string, step func() error, rest time.Duration) {

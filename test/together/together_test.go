@@ -17,6 +17,7 @@ import (
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 	"lcfs/test/harness/line"
+	"lcfs/test/harness/signals"
 	"lcfs/test/heal"
 )
 
@@ -34,6 +35,7 @@ func TestTogether(t *testing.T) {
 	r := newRig(t)
 	stop := r.startPrograms()
 	defer stop()
+	r.startSignalled()
 	for _, a := range r.planActions() {
 		r.rest()
 		r.note("%s", a.name)
@@ -43,6 +45,7 @@ func TestTogether(t *testing.T) {
 	for _, v := range r.volumes {
 		snapshots[v] = v.chooseSnapshot()
 	}
+	r.stopSignalled()
 	stop()
 	r.note("check everything through new mounts")
 	r.settle(func() {
@@ -69,8 +72,9 @@ type rig struct {
 	firstMount int      // the index of Mounts[0] among the mounts of all volumes
 	programs   []*program
 	copier     *copier
-	owner      *program // writes the administrator's files
-	model      model    // guarded by mu
+	signalled  *signals.Group // nil while these programs do not run
+	owner      *program       // writes the administrator's files
+	model      model          // guarded by mu
 }
 
 // commons is the cluster, which the volumes share.
