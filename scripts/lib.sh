@@ -322,7 +322,8 @@ need_test_tools() {
 
 # need_small_test_tools installs the small programs of the other tests.
 need_small_test_tools() {
-  PATH=$PATH:/usr/sbin need spin=spin mmdebstrap=mmdebstrap nft=nftables curl=curl unzip=unzip sftp=openssh-client
+  PATH=$PATH:/usr/sbin need spin=spin mmdebstrap=mmdebstrap nft=nftables curl=curl unzip=unzip sftp=openssh-client \
+    make=make
 }
 
 # need_all_test_tools also installs the large programs. Outside CI, a test is skipped if its large program is missing.
