@@ -300,6 +300,23 @@ func TestKilledProgramKeepsLocks(t *testing.T) {
 	runScript(t, c.Mounts[0]+"/d", `test "$(cat append fsync close unlock abort | uniq)" = line`)
 }
 
+// TestFatalSignalEndsRead has a program wait for a page of a dead chunkserver. After a first signal
+// with a handler, the kernel does not end that wait for SIGTERM.
+func TestFatalSignalEndsRead(t *testing.T) {
+	c := newOutageCluster(t, Config{Mounts: 2})
+	runScript(t, c.Mounts[0], "head -c 1000000 /dev/urandom >large; sync large")
+	killed, bystander := startPerl(t, c.Mounts[1], "ALRM"), startPerl(t, c.Mounts[1])
+	killChunkserver(t, c)
+	for _, p := range []*Program{killed, bystander} {
+		p.Send(`open F, "large" and 4096 == sysread F, $_, 4096`)
+		outlastPatience()
+	}
+	must(t, errors.Join(killed.cmd.Process.Signal(unix.SIGALRM), killed.cmd.Process.Signal(unix.SIGTERM)))
+	wantAnswer(t, killed, "signal: terminated")
+	c.Up(t)
+	wantAnswer(t, bystander, "")
+}
+
 // TestAlarmEndsWaitForLock has the master grant a lock after the program has given up. The program
 // keeps the file open, and must not have the lock.
 func TestAlarmEndsWaitForLock(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 
 // See "Signals" in the package comment.
 
-// exitSeconds is for how long after a kill the mount expects the program to close its files.
+// exitSeconds is for how long after a kill the mount needs no patience to find the next one. A
+// killed program may close thousands of files, and others may wait behind it in the kernel.
 const exitSeconds = 3
 
 // purpose names the requests that go on waiting after a signal with a handler, even if they have no
@@ -22,7 +23,7 @@ const (
 	otherPurpose purpose = iota
 	syncs                // programs take any error of fsync for lost data
 	releases             // close and unlock take effect in any case
-	triesLock            // the masters may grant the request after its error
+	triesLock            // unlike a wait for a lock, no program expects EINTR from it
 	readsPages           // an error gives a mapping SIGBUS
 )
 
@@ -56,6 +57,7 @@ func (c *conn) interrupt(r *request) fuse.Status {
 		return fuse.EAGAIN // the kernel asks again, unless the request is answered before
 	}
 	w.noteSignal()
+	c.checkKillSoon(w)
 	return noReply
 }
 
@@ -80,7 +82,7 @@ func (c *call) cancelIfUnchanged() bool {
 // checkSignals is called every second, and looks for the signals of programs that have waited for
 // longer than patience. Each check counts as a second, so a stall of the process is no wait.
 func (c *conn) checkSignals() {
-	var interrupted, closing []*call
+	var interrupted, unreported []*call
 	c.mu.Lock()
 	c.exitsExpected = max(0, c.exitsExpected-1)
 	for _, w := range c.waiting {
@@ -89,16 +91,16 @@ func (c *conn) checkSignals() {
 		case w.waited <= patience:
 		case w.interrupted:
 			interrupted = append(interrupted, w)
-		case w.opcode == opFlush:
-			closing = append(closing, w)
+		case w.mayMissKill():
+			unreported = append(unreported, w)
 		}
 	}
 	c.mu.Unlock()
 	for _, w := range interrupted {
 		c.checkInterrupted(w)
 	}
-	for _, w := range closing {
-		c.checkExit(w)
+	for _, w := range unreported {
+		c.checkKill(w)
 	}
 }
 
@@ -116,9 +118,19 @@ func (c *conn) checkInterrupted(w *call) {
 	}
 }
 
-// checkExit ends the wait of a FLUSH whose program exits on a signal. That program has taken its
-// signal, so the kernel reports none.
-func (c *conn) checkExit(w *call) {
+// mayMissKill reports whether the kernel may report no signal of a program that is being killed. A
+// program that exits has taken its signal. And a program waits for a page, not for the READ.
+func (c *call) mayMissKill() bool { return c.opcode == opFlush || c.purpose == readsPages }
+
+// checkKillSoon calls checkKill if another program has just been killed. The caller holds mu.
+func (c *conn) checkKillSoon(w *call) {
+	if c.exitsExpected > 0 {
+		c.running.Go(func() { c.checkKill(w) })
+	}
+}
+
+// checkKill ends the wait of a request if its program is being killed.
+func (c *conn) checkKill(w *call) {
 	if c.interruptionOf(w.thread) == caller.Killed {
 		c.endKilledCall(w)
 	}

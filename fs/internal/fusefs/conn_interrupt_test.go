@@ -105,6 +105,19 @@ func TestCloseWithoutSignal(t *testing.T) {
 	}
 }
 
+// TestKillAfterKill has a killed program that has waited in the kernel, behind another one.
+func TestKillAfterKill(t *testing.T) {
+	w, check := newLateCall(t, opLookup, caller.Killed)
+	c := w.conn
+	check()
+	next := &call{conn: c, unique: 4, done: make(chan struct{})}
+	c.waiting[next.unique] = next
+	c.interrupt(&request{in: bytesOf(&fuse.InterruptIn{Unique: next.unique})})
+	if c.running.Wait(); next.Err() == nil {
+		t.Error("the second program waits for as long as the first one")
+	}
+}
+
 func TestEndOfMountHidesNoChange(t *testing.T) {
 	r, interrupted := &request{call: &call{}}, lcfs.E("append", lcfs.Interrupted, nil)
 	if err := r.adjustInterruption(interrupted); lcfs.KindOf(err) != lcfs.Interrupted {

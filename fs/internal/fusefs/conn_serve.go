@@ -298,11 +298,11 @@ func (c *conn) beginWait(w *call) bool {
 	c.budget.charge(w)
 	c.mu.Lock()
 	c.waiting[w.unique] = w
-	dead, mayBeExit := c.dead, w.opcode == opFlush && c.exitsExpected > 0
-	c.mu.Unlock()
-	if mayBeExit { // a killed program may have thousands of files
-		c.running.Go(func() { c.checkExit(w) })
+	if w.mayMissKill() {
+		c.checkKillSoon(w)
 	}
+	dead := c.dead
+	c.mu.Unlock()
 	c.order.markHandled(w.unique)
 	if w.spareBuffer != nil {
 		c.buffers.put(w.spareBuffer)

@@ -154,7 +154,7 @@
 //	paused for a sleep, or hidden  EINTR                       waits; a release: early answer
 //	anything else                  waits                       waits
 //
-// Package interrupt decides whether a request has a change. A wait for a lock gets EINTR at once,
+// Package interrupt decides whether a request has a change. A wait for a lock is cancelled at once,
 // after any signal; the kernel repeats it if the program's signal handler asks for that.
 //
 // The kernel cannot end a thread whose request the mount has read. So a killed program gets an
@@ -167,7 +167,7 @@
 //	the kernel never releases a new handle     discardAnswer closes it
 //	the kernel has another size or other       discardAnswer doubts the kernel's cache
 //	pages than the handler has recorded
-//	the exit waits in FLUSH, with no signal    the mount inspects the program of each late FLUSH
+//	no signal is reported in an exit or read   the mount inspects the program; see mayMissKill
 //	the mount ends                             the handler stops waiting; a program gets EIO
 //
 // A program that exits by itself waits in FLUSH, because its parent may rely on the files.

@@ -187,6 +187,9 @@ func (fs *filesystem) runOperation(r *request, op string) error {
 	if err := fs.admitRequest(r); err != nil {
 		return err
 	}
+	if r.answered.Load() {
+		return errHandleGone
+	}
 	do := fs.handlerFor(r.opcode, r.ino())
 	if fs.dirSync && !snapshotfs.IsNode(r.ino()) {
 		return fs.runDurably(r, op, do)

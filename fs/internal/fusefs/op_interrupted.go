@@ -13,7 +13,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// errHandleGone ends a handler whose killed program has got its answer, and has closed the handle.
+// errHandleGone ends a handler whose killed program has got its answer, and may have closed its
+// files.
 const errHandleGone = unix.EBADF
 
 // adjustInterruption replaces EINTR if the request's change may take effect. Only the end of the
