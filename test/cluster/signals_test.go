@@ -89,11 +89,19 @@ func makeUnleasedDir(t *testing.T, c *Cluster, dir string) {
 	runScript(t, c.Mounts[0], ": >"+dir+"/recalls-the-lease")
 }
 
+// stopMaster makes the only master silent. After a failure, the programs may need it to end.
+func stopMaster(t *testing.T, c *Cluster) {
+	t.Helper()
+	c.Signal(t, "master-1", syscall.SIGSTOP)
+	t.Cleanup(func() { c.Signal(t, "master-1", syscall.SIGCONT) })
+}
+
 // killChunkserver returns when the master knows that its only chunkserver is dead. Until then, a
 // commit may still carry a few bytes itself.
 func killChunkserver(t *testing.T, c *Cluster) {
 	t.Helper()
 	c.Kill(t, "chunkserver-1")
+	t.Cleanup(func() { c.Up(t) }) // as in stopMaster
 	Wait(t, "the chunkserver to count as dead", func() error {
 		s, err := c.Status()
 		if err == nil && s.Chunkservers[0].State != "dead" {
@@ -129,7 +137,7 @@ func TestSignalsInWait(t *testing.T) {
 		programs = append(programs, startPerl(t, fmt.Sprint(c.Mounts[0], "/", i), handled...))
 	}
 	c.MustRun(t, "sync", c.Mounts[0])
-	c.Signal(t, "master-1", syscall.SIGSTOP)
+	stopMaster(t, c)
 	awaitCutOff(t, c.Mounts[0])
 	for _, p := range programs {
 		p.Send(`-e "settings"`)
@@ -213,7 +221,7 @@ func startMakers(t *testing.T, c *Cluster) (programs []*Program) {
 			return err
 		})
 	}
-	c.Signal(t, "master-1", syscall.SIGSTOP)
+	stopMaster(t, c)
 	return programs
 }
 
@@ -323,7 +331,7 @@ func TestAlarmEndsWaitForLock(t *testing.T) {
 	c := newOutageCluster(t, Config{Mounts: 2})
 	p := startPerl(t, c.Mounts[0], "ALRM")
 	p.Expect(`open F, "file"`, "")
-	c.Signal(t, "master-1", syscall.SIGSTOP)
+	stopMaster(t, c)
 	stop := keepSignalling(t, syscall.SIGALRM, p)
 	p.Send("flock F, LOCK_EX")
 	wantAnswer(t, p, interruptedCall)
