@@ -10,8 +10,10 @@ import (
 
 func TestChangeHoldsOffInterruption(t *testing.T) {
 	var g Guard
-	if g.BeginChange() != nil || g.BeginChange() != nil {
-		t.Fatal("a new call may begin no change")
+	for range 2 {
+		if err := g.BeginChange(); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if g.WithdrawChange(); g.TryInterrupt() {
 		t.Error("the call is interrupted after its first change")
