@@ -30,7 +30,9 @@ func (r *rig) callForHelp() {
 	r.awaitSpare()
 	endExcuse()
 	r.awaitStatus("that "+victim+" is back", func(s *status.Cluster) bool {
-		return !slices.ContainsFunc(s.Reasons, func(why status.Reason) bool { return string(why.Server) == victim })
+		return !slices.ContainsFunc(s.Reasons, func(why status.Reason) bool {
+			return string(why.Server) == victim && why.CallsForHelp() // a restore leaves a note on its quarantine
+		})
 	})
 	receiver.Take(r, "", "no longer in trouble: ")
 	for _, w := range watchers {
