@@ -110,8 +110,8 @@ func (v *Volume) Ended(err error, renew func()) {
 	v.db.Reset(err, renew)
 }
 
-// loseOpenChanges gives an error to the programs that have changed open files, after the masters
-// have gone back.
+// loseOpenChanges gives an error to the programs that have files open for writing, after the
+// masters have gone back.
 func (v *Volume) loseOpenChanges() {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 // TestMasterGoesBack replaces the directory of the only master by a copy that is some changes old,
 // while both mounts stay. Changes since then are gone, and status, events and logs say so. Both
 // mounts go on with what there is, although the volume's key has changed meanwhile. Programs
-// that have changed open files get an error, also after a takeover.
+// that have files open for writing get an error, also after a takeover.
 func TestMasterGoesBack(t *testing.T) {
 	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2})
 	write := func(mount int, name, text string) {
@@ -34,23 +34,16 @@ func TestMasterGoesBack(t *testing.T) {
 		}
 	}
 	dir := filepath.Join(c.Dir, "data", "master-1")
-	replace := func(from, to string) {
-		t.Helper()
-		c.Kill(t, "master-1")
-		must(t, os.RemoveAll(to))
-		out, err := exec.Command("cp", "-a", from, to).CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-		c.Up(t)
-	}
 	write(0, "both", "old")
 	write(0, "before", "before")
 	reads("before", "before")
 	written, cut, inherited := openNew(t, c.Mounts[0]), openNew(t, c.Mounts[0]), openNew(t, c.Mounts[1])
 	idle, mapped := openNew(t, c.Mounts[0]), openUnchanged(t, c)
+	late, unused := openUnchanged(t, c), openUnchanged(t, c)
+	reader, err := os.Open(filepath.Join(c.Mounts[0], "before"))
+	must(t, err)
 	must(t, errors.Join(writeAndSync(written), writeAndSync(inherited), idle.Sync()))
-	replace(dir, dir+".old")
+	copyWhileMasterIsDown(t, c, dir, dir+".old")
 	must(t, errors.Join(writeAndSync(written), writeAndSync(inherited), cut.Truncate(1), cut.Sync()))
 	storeAndSync(t, mapped)
 	must(t, syscall.Kill(c.Worker(t, "mount-2"), syscall.SIGKILL))
@@ -61,7 +54,7 @@ func TestMasterGoesBack(t *testing.T) {
 	write(1, "both", "new")
 	reads("both", "new")
 	c.ExpectLoss(t, "mount-1", "mount-2")
-	replace(dir+".old", dir)
+	copyWhileMasterIsDown(t, c, dir+".old", dir)
 	Wait(t, "the mounts to hear of it", func() error {
 		for _, mount := range c.Mounts {
 			if _, err := os.Stat(filepath.Join(mount, "between1")); !errors.Is(err, fs.ErrNotExist) {
@@ -70,19 +63,34 @@ func TestMasterGoesBack(t *testing.T) {
 		}
 		return nil
 	})
+	_, behindEnd := late.WriteAt([]byte("x"), 100)
 	for name, err := range map[string]error{"write": writeAndSync(written), "fsync after truncate": cut.Sync(),
+		"a first write": behindEnd, "fsync without a change": idle.Sync(), "close without a change": unused.Close(),
 		"fsync after a store": mapped.Sync(), "close after a takeover": inherited.Close()} {
 		if !errors.Is(err, syscall.EIO) {
 			t.Errorf("%s returns %v", name, err)
 		}
 	}
 	must(t, errors.Join(writeAndSync(written), writeAndSync(idle), written.Close(), cut.Close(), idle.Close()))
+	must(t, errors.Join(reader.Sync(), reader.Close()))
+	reads(filepath.Base(late.Name()), "\x00")
 	reads("before", "before")
 	reads("both", "old")
 	write(0, "after", "1")
 	write(1, "after", "2")
 	reads("after", "2")
 	checkRollbackIsTold(t, c)
+}
+
+func copyWhileMasterIsDown(t *testing.T, c *Cluster, from, to string) {
+	t.Helper()
+	c.Kill(t, "master-1")
+	must(t, os.RemoveAll(to))
+	out, err := exec.Command("cp", "-a", from, to).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	c.Up(t)
 }
 
 func checkRollbackIsTold(t *testing.T, c *Cluster) {

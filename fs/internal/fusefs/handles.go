@@ -108,6 +108,9 @@ func (h *handles) insertFile(fh uint64, f openFile) {
 	h.files[fh] = f
 	h.pool.Add(f.party, 1)
 	h.countMappable(f, 1)
+	if !f.reads {
+		f.Heard.BeginWriting()
+	}
 	if f.silent {
 		h.silent[f.Ino] = silentHandles{h.silent[f.Ino].count + 1, fh}
 	}
@@ -130,6 +133,9 @@ func (h *handles) removeFile(fh uint64) (f openFile, found bool) {
 	delete(h.files, fh)
 	h.pool.Add(f.party, -1)
 	h.countMappable(f, -1)
+	if !f.reads {
+		f.Heard.EndWriting()
+	}
 	return f, true
 }
 

@@ -19,8 +19,9 @@
 //   - The end of the mount reports the losses that were reported in none of these ways.
 //
 // Masters that go back forget changes which they had confirmed, and the mount cannot tell which. So
-// each file that has been open since a change of its content then has a loss. Otherwise its
-// program would go on writing behind a gap.
+// each file that is open for writing then has a loss, and so has each file that has been open since
+// a change of its content. Even the first write of an older handle reports this loss. Otherwise its
+// program would write behind a gap.
 //
 // The Log keeps an inode's latest loss while the inode is open, and until an fsync has reported the
 // loss. If more than 65,536 closed inodes have such a loss, the Log forgets arbitrary ones; Sync

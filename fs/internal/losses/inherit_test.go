@@ -38,3 +38,23 @@ func TestInherit(t *testing.T) {
 		t.Errorf("%d records, want those of the two losses that no fsync has reported", n)
 	}
 }
+
+// TestInheritRollback: the masters go back, and a handle first writes in the next process.
+func TestInheritRollback(t *testing.T) {
+	memory := handovertest.New(t)
+	l := NewShared(memory.Memory)
+	l.Open(7).BeginWriting()
+	l.LoseOpenChanges(lcfs.Fenced)
+	l.Add(8, lcfs.NoSpace)
+
+	l = NewShared(memory.Heir(t).Memory)
+	older, other := l.Reopen(7), l.Reopen(8)
+	older.AssumeWritten()
+	other.AssumeWritten()
+	if first, second := older.Write(), older.Write(); lcfs.KindOf(first) != lcfs.IO || second != nil {
+		t.Errorf("the writes return %v and %v", first, second)
+	}
+	if later, full := l.Open(7).Write(), other.Write(); later != nil || full != nil {
+		t.Errorf("a later handle gets %v, and the handle of another file %v", later, full)
+	}
+}

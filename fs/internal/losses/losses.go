@@ -1,6 +1,7 @@
 package losses
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -36,7 +37,9 @@ type inode struct {
 	told   bool // close, rename or link has reported it
 	writer bool // write has reported it
 
-	changed bool // a program has changed the content, and the inode has been open ever since
+	changed  bool   // a program has changed the content, and the inode has been open ever since
+	writers  int    // handles that are open for writing
+	rollback uint64 // number of the latest loss by masters that have gone back; 0: none
 
 	record handover.Record // for the next process
 }
@@ -77,6 +80,9 @@ func NewShared(shared *handover.Memory) *Log {
 		i := l.inodes[ino]
 		i.record.Replace(r)
 		i.heard, i.told, i.writer = r.Word(lossHeard) != 0, r.Word(lossTold) != 0, r.Word(lossWriter) != 0
+		if lcfs.KindOf(i.err) == lcfs.IO { // no record says whether the masters have gone back
+			i.rollback = i.number
+		}
 		if r.Word(lossSynced) != 0 {
 			clear(l.since)
 			l.synced = i.number
@@ -102,14 +108,15 @@ func (l *Log) NoteChange(ino lcfs.Ino) {
 	}
 }
 
-// LoseOpenChanges records a loss of each inode that has been open since a NoteChange. It returns
-// their number.
+// LoseOpenChanges records a loss of each inode that is open for writing, or that has been open
+// since a NoteChange. It returns their number.
 func (l *Log) LoseOpenChanges(why error) (files int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for ino, i := range l.inodes {
-		if i.changed {
+		if i.changed || i.writers > 0 {
 			l.addLoss(ino, &lcfs.Error{Op: "write", Kind: lcfs.IO, Ino: ino, Err: why})
+			i.rollback = i.number
 			files++
 		}
 	}
@@ -126,7 +133,8 @@ func (l *Log) addLoss(ino lcfs.Ino, err error) {
 	}
 	text := []byte(err.Error())
 	i.record.Replace(l.shared.Put(handover.Loss, text[:min(len(text), maxText)], uint64(ino), uint64(lcfs.KindOf(err))))
-	*i = inode{opens: i.opens, number: l.last.Add(1), err: err, changed: i.changed, record: i.record}
+	i.number, i.err = l.last.Add(1), err
+	i.heard, i.told, i.writer = false, false, false
 	for ino, other := range l.inodes {
 		if l.idle <= maxIdle {
 			break
@@ -164,7 +172,7 @@ func (l *Log) Forget(ino lcfs.Ino) {
 	defer l.mu.Unlock()
 	if i := l.inodes[ino]; i != nil {
 		i.record.Drop()
-		*i = inode{opens: i.opens}
+		*i = inode{opens: i.opens, writers: i.writers}
 		l.forgetIfUnused(ino, i)
 	}
 }
@@ -254,9 +262,10 @@ func (l *Log) Sync() error {
 // Handle tracks which losses one open file or directory has reported. Handle is safe for concurrent
 // use.
 type Handle struct {
-	log   *Log
-	inode *inode
-	write atomic.Uint64 // 1 + the number of the latest loss at the last write; 0: no write yet
+	log    *Log
+	inode  *inode
+	opened uint64        // the number of the latest loss at the open
+	write  atomic.Uint64 // 1 + the number of the latest loss at the last write; 0: no write yet
 
 	fsync, close uint64 // each of the two calls reports only later losses; guarded by log.mu
 }
@@ -273,7 +282,7 @@ func (l *Log) Open(ino lcfs.Ino) *Handle {
 		l.idle--
 	}
 	i.opens++
-	h := &Handle{log: l, inode: i}
+	h := &Handle{log: l, inode: i, opened: l.last.Load()}
 	if i.heard {
 		h.fsync = i.number
 	}
@@ -296,6 +305,29 @@ func (h *Handle) Reads() {
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()
 	h.close = math.MaxUint64
+}
+
+// BeginWriting marks the handle as open for writing. The caller must call EndWriting.
+func (h *Handle) BeginWriting() { h.countWriter(1) }
+
+// EndWriting undoes BeginWriting.
+func (h *Handle) EndWriting() { h.countWriter(-1) }
+
+func (h *Handle) countWriter(by int) {
+	if h == nil {
+		return
+	}
+	h.log.mu.Lock()
+	defer h.log.mu.Unlock()
+	h.inode.writers += by
+}
+
+// AssumeWritten makes a handle from Reopen count as having written. Its next write reports later
+// losses, and an earlier one by masters that have gone back.
+func (h *Handle) AssumeWritten() {
+	h.log.mu.Lock()
+	defer h.log.mu.Unlock()
+	h.write.Store(cmp.Or(h.inode.rollback, h.log.last.Load()+1))
 }
 
 // Close ends any one handle of an inode.
@@ -337,20 +369,24 @@ func (h *Handle) Flush() error {
 }
 
 // Write returns the loss that write(2) must report, or nil. It takes no lock unless the Log has a
-// new loss since the last call. A nil handle reports nothing.
+// new loss since the last call or the open. A nil handle reports nothing.
 func (h *Handle) Write() error {
 	if h == nil {
 		return nil
 	}
 	now := h.log.last.Load() + 1
 	before := h.write.Swap(now)
-	if before == 0 || before == now {
+	if cmp.Or(before, h.opened+1) == now {
 		return nil
 	}
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()
 	i := h.inode
-	if i.number < before || i.number <= h.fsync {
+	isDue := i.number >= before
+	if before == 0 { // the first write
+		isDue = i.rollback > h.opened
+	}
+	if !isDue || i.number <= h.fsync {
 		return nil
 	}
 	i.writer = true

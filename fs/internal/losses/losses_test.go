@@ -32,6 +32,11 @@ func TestWhoHears(t *testing.T) {
 			"open a, lose, end a, LEAVE, LEAVE, SYNC, leave, open b, lose, LEAVE, lose, CLOSE b, leave"},
 		{"the masters go back", "open a, back, fsync a, change, back, CLOSE a, FSYNC a, fsync a, back, FSYNC a"},
 		{"they go back after the last close", "change, open a, back, change, end a, back, sync, open b, back, fsync b"},
+		{"they go back under handles without a change",
+			"open a, writes a, open b, writes b, open c, writes c, back, WRITE a, write a, FSYNC b, write b, CLOSE c"},
+		{"a first write reports only their going back", "open a, writes a, lose, write a, open b, back, lose, WRITE b"},
+		{"a write through a later handle", "open a, writes a, back, open b, writes b, write b"},
+		{"they go back after the last writer", "open a, open b, writes b, stops b, end b, back, fsync a, sync"},
 		{"the inode is gone", "open a, lose, forget, fsync a, end a, open b, fsync b"},
 	} {
 		l, handles := New(), map[string]*Handle{}
@@ -45,6 +50,10 @@ func TestWhoHears(t *testing.T) {
 				l.Close(1)
 			case "reads":
 				h.Reads()
+			case "writes":
+				h.BeginWriting()
+			case "stops":
+				h.EndWriting()
 			case "lose":
 				l.Add(1, lcfs.NoSpace)
 			case "change":

@@ -325,8 +325,8 @@ func (o *openFiles) logOrCommit(ctx context.Context, f File) error {
 	return o.data.Fsync(ctx, f.Ino)
 }
 
-// LoseOpenChanges records a loss of each open file that programs have changed, after the masters
-// have gone back. It returns the number of these files.
+// LoseOpenChanges records a loss of each open file that programs have changed or may write, after
+// the masters have gone back. It returns the number of these files.
 func LoseOpenChanges(v *Volume) int {
 	RegainLocks(v, nil) // the files have changed under the locks
 	return v.losses.LoseOpenChanges(lcfs.WithRemedy(errors.New("the masters have gone back while the file was open"),

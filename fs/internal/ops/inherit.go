@@ -59,7 +59,7 @@ func SetOpenTime(f *File, at int64) { f.opened = at }
 // AssumeWritten makes a reopened file count as written, because no record says whether it was.
 func AssumeWritten(v *Volume, f File) {
 	v.losses.NoteChange(f.Ino)
-	_ = f.Heard.Write() // the first call reports nothing; the next one reports later losses
+	f.Heard.AssumeWritten()
 }
 
 // ReopenDir opens a directory that the previous process had open. It needs a CloseDir.
