@@ -43,7 +43,7 @@ func (f *fileLocks) testLock(r *request) (*locks.Lock, error) {
 	if conflict {
 		r.awaitCloses()
 	}
-	return f.vol.TestLock(r.call, l)
+	return ops.TestLockForKernel(r.call, f.vol, l)
 }
 
 func (f *fileLocks) getlk(r *request) error {

@@ -33,7 +33,9 @@ func (fs *filesystem) lookup(r *request) error {
 		return fs.answerEntry(r, &a, err)
 	}
 	a, err := fs.vol.Lookup(r.call, r.ino(), name)
-	if lcfs.KindOf(err) == lcfs.NotFound {
+	if err == nil {
+		ops.NoteName(fs.vol, name, a.Ino)
+	} else if lcfs.KindOf(err) == lcfs.NotFound {
 		if ok, err := fs.lookupSnapshotsDir(r, name); ok {
 			return err
 		}

@@ -27,9 +27,12 @@ func (f *files) create(r *request) error {
 	if err := f.admitCreate(r); err != nil {
 		return err
 	}
-	in := argsOf[fuse.CreateIn](r)
-	a, file, err := f.vol.CreateFile(r.call, r.ino(), nameAfter[fuse.CreateIn](r), meta.TypeFile|in.Mode&0o7777,
+	in, name := argsOf[fuse.CreateIn](r), nameAfter[fuse.CreateIn](r)
+	a, file, err := f.vol.CreateFile(r.call, r.ino(), name, meta.TypeFile|in.Mode&0o7777,
 		r.callerWithUmask(in.Umask), in.Flags&unix.O_APPEND != 0)
+	if err == nil {
+		ops.NoteName(f.vol, name, a.Ino)
+	}
 	if lcfs.KindOf(err) == lcfs.Exist && in.Flags&unix.O_EXCL == 0 {
 		return unix.ESTALE // the file was just created: the kernel looks the name up again and opens it
 	}

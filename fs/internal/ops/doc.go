@@ -58,4 +58,27 @@
 //	a program unlocks before the verdict        the leader gets the unlock after the hello
 //	the session ends again                      lost locks stay lost
 //	a process of 0.5 has lost the locks         see lock_lost_inherit.go
+//
+// # SQLite in WAL mode
+//
+// The programs that have such a database open share an index in the mapped file NAME-shm. Two
+// kernels do not share its pages, so only one mount at a time may have the index (lock_wal.go).
+//
+// Each of these programs holds a shared lock on byte 128. A new program first tests that byte. If
+// the byte is free, the program locks it exclusively, resets the index and downgrades the lock. If
+// the lock is shared, the program joins and trusts the index. After an exclusive lock or a refusal,
+// it begins again, and after 10 s it fails with "locking protocol".
+//
+// A mount's first lock on that byte is always exclusive, and its later ones overlap without a gap.
+// So two mounts never share the byte, and the masters need no rule of their own.
+//
+//	case                                        result
+//	a test finds a lock of another mount        it shows as exclusive, also to a read-only program
+//	that mount is silent                        the test tries the lock, which ends that session
+//	a first lock is shared                      the mount downgrades an exclusive one
+//	the last user leaves while a program joins  the program is refused, and then resets the index
+//	the kernel has old pages of the index       the reset truncates the file
+//	a user's lock is lost                       it counts as no user; see "Lost locks"
+//	a mount of 0.6 has the index                programs of this mount are refused
+//	a mount of 0.6 comes second                 nothing stops its programs
 package ops

@@ -83,9 +83,10 @@ func (h *heldLocks) Lock(ctx context.Context, l locks.Lock, wait bool) error {
 	return err
 }
 
-// LockAndStat is like Volume.Lock, and returns the attributes that the previous holder has left.
+// LockAndStat is like Volume.Lock, and returns the attributes that the previous holder has left. It
+// keeps an SQLite database in WAL mode to one mount.
 func LockAndStat(ctx context.Context, v *Volume, l locks.Lock, wait bool) (Attr, error) {
-	return v.lockAndStat(ctx, l, wait)
+	return v.lockForKernel(ctx, l, wait)
 }
 
 func (h *heldLocks) lockAndStat(ctx context.Context, l locks.Lock, wait bool) (Attr, error) {

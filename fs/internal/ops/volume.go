@@ -45,6 +45,7 @@ type Volume struct {
 	hurryStores   context.CancelFunc
 
 	linkRetries linkRetries
+	walIndexes  walIndexes
 }
 
 // New joins the parts of a volume. The caller starts Run in a goroutine. d must use an ExtentStore
