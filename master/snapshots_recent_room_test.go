@@ -404,3 +404,44 @@ func testSnapshotsAwaitRecovery(t *testing.T) {
 	}
 	harness.Await(t, "the snapshot to go, as the server stays full", isGone)
 }
+
+// TestRecentYieldByOwnBytes has other programs fill the disk beyond the margin, and then further.
+func TestRecentYieldByOwnBytes(t *testing.T) { inVirtualTime(t, testRecentYieldByOwnBytes) }
+
+func testRecentYieldByOwnBytes(t *testing.T) {
+	c := newCrowdedCluster(t, withMinute(time.Hour))
+	names := []string{lcfs.RecentPrefix + "older", lcfs.RecentPrefix + "newer"}
+	for _, name := range names {
+		c.keepIn(&state.TakeRecent{Name: name})
+	}
+	leaveAboveSpare := func(bytes int64) (texts []string) {
+		c.reportDisk()
+		const spare = 2*lcfs.MaxChunkSize + crowdedDisk/20
+		c.others.Add(uint64(c.leader.replicas.Candidates()[0].Free - spare - bytes))
+		for range 30 {
+			c.reportDisk()
+		}
+		c.m.self.State.View(func(v *state.View) {
+			for _, e := range v.Events(0, 1000) {
+				if e.Kind == "snapshot-yielded" {
+					texts = append(texts, e.Text)
+				}
+			}
+		})
+		return texts
+	}
+	texts := leaveAboveSpare(5 * crowdedFile) // they hold four files
+	s := c.leader.reporter.Status().Snapshots
+	if !c.leader.replicas.IsCrowded() || s.RecentYield || len(texts) > 0 {
+		t.Errorf("the status has %+v, and the events are %q", s, texts)
+	}
+	wantSnapshots(t, c.m, names...)
+	texts = leaveAboveSpare(3 * crowdedFile)
+	wantSnapshots(t, c.m, names[1])
+	if len(texts) != 1 || !strings.Contains(texts[0], names[0]) {
+		t.Errorf("the events are %q", texts)
+	}
+	if s := c.leader.reporter.Status().Snapshots; s.Yielded > 0 {
+		t.Errorf("the status counts a recent snapshot among the lost history: %+v", s)
+	}
+}

@@ -39,6 +39,14 @@ type ClusterView struct {
 	Authority   string            // identifies the certificate authority
 	Incarnation uint16            // rises when the masters go back to an earlier state
 	Lost        *Lost             // the changes that were lost then; nil: unknown
+
+	RecentYield RecentYield // zero: none has given way under this leader
+}
+
+// RecentYield is a recent snapshot that has given way.
+type RecentYield struct {
+	Name string
+	At   time.Time
 }
 
 // Snapshot is a snapshot that a person has taken.
@@ -310,6 +318,11 @@ func (f *facts) addSnapshots() {
 	if !f.Yielded.IsZero() {
 		f.list = append(f.list, fact{subject: yielded, value: strconv.FormatInt(f.Yielded.UnixNano(), 10),
 			event: newEvent("snapshot-yielded", "", "", "a snapshot went before its time, as disks are nearly full")})
+	}
+	if y := f.RecentYield; y.Name != "" {
+		f.list = append(f.list, fact{subject: "recent-yielded", value: strconv.FormatInt(y.At.UnixNano(), 10),
+			event: newEvent("snapshot-yielded", "", y.Name,
+				"recent snapshots go before their time, as room is short: the oldest, %q, went first", y.Name)})
 	}
 	protected := fact{subject: "protected", after: stays}
 	if f.Snapshots.ShortOfSpace {

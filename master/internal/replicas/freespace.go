@@ -32,6 +32,22 @@ func (m *Manager) IsCrowded() bool {
 	return m.lacksMargin(func(capacity uint64) int64 { return max(int64(capacity/10), 3*wantedSpareBytes(capacity)) })
 }
 
+// RoomAboveSpare returns the bytes that programs can write until the chunkservers have only their
+// spare bytes left.
+func (m *Manager) RoomAboveSpare() int64 {
+	var free []uint64
+	known := m.servers.ListServers()
+	for _, s := range m.Candidates() {
+		if u := known[s.ID].Usage; u != nil && s.Doubt < placement.Shunned {
+			free = append(free, uint64(max(0, s.Free-wantedSpareBytes(u.Capacity))))
+		}
+	}
+	if len(free) == 0 {
+		return 0
+	}
+	return int64(placement.Room(free, min(m.serversNeeded(), len(free))))
+}
+
 // lacksMargin reports whether too few chunkservers for a new chunk have a margin of free bytes, and
 // no outage may be the cause. In an outage, repairs fill the other servers.
 func (m *Manager) lacksMargin(margin func(capacity uint64) int64) bool {

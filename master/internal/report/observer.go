@@ -61,7 +61,8 @@ func (o *Observer) View() *events.ClusterView {
 	out := &events.ClusterView{Cluster: s, LeaderID: r.Term.ID, MountsListed: o.listed, MountEventsOf: incidents,
 		MountEvents: incidents[lcfs.FirstVolume], Settings: r.Settings(), Yielded: r.Snapshots.Yielded().Last,
 		Authority: hex.EncodeToString(authority[:]), Room: sumDiskSpace(s, r.Self.Private),
-		Incarnation: r.Term.Cluster().Incarnation, Lost: r.Rollback.Lost()}
+		Incarnation: r.Term.Cluster().Incarnation, Lost: r.Rollback.Lost(),
+		RecentYield: events.RecentYield(r.Snapshots.RecentYield())}
 	for _, s := range r.Snapshots.ListManual() {
 		out.Named = append(out.Named, events.Snapshot(s))
 	}

@@ -21,8 +21,9 @@
 //     the mounts get a second to flush. They expire by count. An expired one stays while mounts
 //     read it, and ten minutes more; a new leader assumes that all were just read.
 //   - Recent snapshots have places and a list of their own, and count against no limit. They give
-//     way one by one while room is short, and all at once before any other snapshot goes or any
-//     program is refused (space.go).
+//     way one by one while room is short and they hold more than is free above the spare room. So
+//     a small deletion on a well-filled disk costs none. They go all at once before any other
+//     snapshot goes or any program is refused (space.go).
 //   - Clients never get the last places for manual snapshots, so the operator can always take one.
 //     The state does not store who took a snapshot. The leader remembers that for the event
 //     (takers.go); if the leader changes before the event is recorded, the event names nobody.

@@ -63,6 +63,8 @@ type Manager struct {
 	crowded atomic.Bool // the recent snapshots give way, as room is short
 	pressed atomic.Bool // a volume has been refused for its share since the last check
 
+	recentYield atomic.Pointer[RecentYield] // nil until a recent snapshot gives way
+
 	// Only the goroutine of Start uses these.
 	cleanUpsDue map[uint64]time.Time // when overdue ones go, by the monotonic clock
 

@@ -135,7 +135,7 @@ func listUnneeded(recent []state.Snapshot, keep int, now time.Time, grace time.D
 func (m *Manager) dropAllRecent() (found bool, _ error) {
 	_, all := m.readScheduleAndSnapshots()
 	for _, s := range selectRecent(all) {
-		if err := m.dropSnapshot(s); err != nil {
+		if err := m.dropRecentEarly(s); err != nil {
 			return true, err
 		}
 	}

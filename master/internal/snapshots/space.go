@@ -21,6 +21,9 @@ const (
 	// dropped. Another master with space may take the lead meanwhile, and freed space takes a
 	// moment to become usable.
 	fullFor = 5 * time.Second
+	// recentEventEvery is the least time between two events about recent snapshots that give way. A
+	// busy cluster may drop one each minute.
+	recentEventEvery = time.Hour
 )
 
 // Room reports on the chunkservers' disk space.
@@ -29,6 +32,8 @@ type Room interface {
 	LowOnSpace() bool
 	// IsCrowded is LowOnSpace with a wider margin.
 	IsCrowded() bool
+	// RoomAboveSpare returns the bytes that programs can write until LowOnSpace.
+	RoomAboveSpare() int64
 	// Erasing reports whether chunkservers still have replicas to erase.
 	Erasing() bool
 	// IsRecovering reports whether full chunkservers may yet get room after an outage.
@@ -59,6 +64,30 @@ func (m *Manager) Yielded() Yielded {
 	return Yielded{}
 }
 
+// RecentYield is a recent snapshot that has given way.
+type RecentYield struct {
+	Name string
+	At   time.Time
+}
+
+// RecentYield returns the snapshot for the latest event about recent snapshots that give way. It is
+// zero if none has gone early in this term.
+func (m *Manager) RecentYield() RecentYield {
+	if y := m.recentYield.Load(); y != nil {
+		return *y
+	}
+	return RecentYield{}
+}
+
+// dropRecentEarly drops a recent snapshot because room is short.
+func (m *Manager) dropRecentEarly(s state.Snapshot) error {
+	err := m.dropSnapshot(s)
+	if err == nil && time.Since(m.RecentYield().At) >= recentEventEvery {
+		m.recentYield.Store(&RecentYield{s.Name, time.Now()})
+	}
+	return err
+}
+
 // Yield is called when an allocation fails for lack of space. It arranges for the oldest scheduled
 // snapshots to be dropped early, and reports whether space may become free soon.
 func (m *Manager) Yield() bool {
@@ -82,13 +111,18 @@ func (m *Manager) YieldRecent() bool {
 
 // isRecentWorthDropping reports whether the recent snapshots take the room of a chunk.
 func (m *Manager) isRecentWorthDropping(all []state.Snapshot) bool {
+	return hasRecent(all) && m.sumRecentBytes(all) >= worthwhile
+}
+
+// sumRecentBytes returns the space that becomes free when all recent snapshots go, about.
+func (m *Manager) sumRecentBytes(all []state.Snapshot) int64 {
 	bytes := m.Room.RecentGarbage()
 	for _, s := range all {
 		if s.Recent {
 			bytes += s.Bytes
 		}
 	}
-	return hasRecent(all) && bytes >= worthwhile
+	return bytes
 }
 
 // IsCrowded reports whether the recent snapshots give way, as room is short.
@@ -182,12 +216,14 @@ func (m *Manager) isRoomComing(waited time.Duration) bool {
 	return m.sinceFreed() < tellEvery || isErasing
 }
 
-// thinRecent drops the oldest recent snapshot while room is short. That begins well before
-// LowOnSpace, so that programs need not wait. A few bytes may stay until then.
+// thinRecent drops the oldest recent snapshot while room is short, and the recent snapshots hold
+// more than is free above the spare room. The more they hold, the earlier before LowOnSpace that
+// begins, so that programs need not wait. A few bytes may stay until then.
 func (m *Manager) thinRecent(now time.Time) error {
 	_, all := m.readScheduleAndSnapshots()
 	isFreeing := slices.ContainsFunc(all, func(s state.Snapshot) bool { return s.Recent && s.Going })
-	costsRoom := m.isRecentWorthDropping(all) && m.Room.IsCrowded() && !m.Room.Refilling()
+	isShort := m.isRecentWorthDropping(all) && m.Room.IsCrowded() && !m.Room.Refilling()
+	costsRoom := isShort && m.sumRecentBytes(all) > m.Room.RoomAboveSpare()
 	isCrowded := costsRoom || m.IsMasterCrowded()
 	m.crowded.Store(isCrowded)
 	recent := selectRecent(all)
@@ -199,7 +235,7 @@ func (m *Manager) thinRecent(now time.Time) error {
 		return nil
 	}
 	m.thinned = now
-	return m.dropSnapshot(recent[0])
+	return m.dropRecentEarly(recent[0])
 }
 
 // dropOldest drops the oldest temporary snapshot, or else the oldest scheduled one, unless one is

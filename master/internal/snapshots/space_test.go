@@ -12,14 +12,15 @@ import (
 // lowRoom is a Room with nearly full disks.
 type lowRoom struct{ refilling bool }
 
-func (lowRoom) LowOnSpace() bool     { return true }
-func (lowRoom) IsCrowded() bool      { return true }
-func (lowRoom) Erasing() bool        { return false }
-func (lowRoom) IsRecovering() bool   { return false }
-func (lowRoom) Unrepaired() int64    { return 0 }
-func (lowRoom) Pinned() int64        { return 0 }
-func (lowRoom) RecentGarbage() int64 { return 0 }
-func (r lowRoom) Refilling() bool    { return r.refilling }
+func (lowRoom) LowOnSpace() bool      { return true }
+func (lowRoom) IsCrowded() bool       { return true }
+func (lowRoom) RoomAboveSpare() int64 { return 0 }
+func (lowRoom) Erasing() bool         { return false }
+func (lowRoom) IsRecovering() bool    { return false }
+func (lowRoom) Unrepaired() int64     { return 0 }
+func (lowRoom) Pinned() int64         { return 0 }
+func (lowRoom) RecentGarbage() int64  { return 0 }
+func (r lowRoom) Refilling() bool     { return r.refilling }
 
 // TestRefillSparesSnapshots: during a refill, only a refused program makes space count as short.
 func TestRefillSparesSnapshots(t *testing.T) {
