@@ -8,7 +8,7 @@ import (
 )
 
 // TestPrefetchLeavesVolumeLease sends each kind of prefetch while another mount has the lease on
-// the volume. Some of them name no directory.
+// the volume. Some of them name no directory. A read without a lease leaves that lease, too.
 func TestPrefetchLeavesVolumeLease(t *testing.T) { inVirtualTime(t, testPrefetchLeavesVolumeLease) }
 
 func testPrefetchLeavesVolumeLease(t *testing.T) {
@@ -33,6 +33,9 @@ func testPrefetchLeavesVolumeLease(t *testing.T) {
 		if rows := far.get(g); len(rows.Tree)+len(rows.Inodes) > 0 {
 			t.Errorf("%v: %v", g, rows)
 		}
+	}
+	if rows := far.get(&wire.Get{Inodes: []uint64{1}, Xattrs: []uint64{1}, NoLease: true}); len(rows.Inodes) != 1 {
+		t.Errorf("a read without a lease gets %v", rows)
 	}
 	holder.inode(lcfs.RootIno) // the answer comes behind any recall
 	for len(holder.unasked) > 0 {

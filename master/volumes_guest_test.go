@@ -130,6 +130,7 @@ var revealingProbes = []string{
 // meddlingProbes would change something in a member's own volume, or tell nothing.
 var meddlingProbes = []string{
 	`get{if_free:true list{ino:$ROOT tree:true}}`, `get{unused:$DIR upgrade:$DIR}`,
+	`get{no_lease:true inodes:$FILE xattrs:$FILE}`,
 	`set_lock{what:UNLOCK lock{ino:$FILE length:1 owner:$FILE}}`, `set_lock{lock{ino:$DIR length:1 write:true}}`,
 	`cancel_lock{}`, `lease_locks{ino:$FILE}`, `make_room{project:$PROJECT}`, `take_temporary{tag:1}`,
 	`drop_temporary{tag:1}`, `take_clean_up{}`, `hello{}`, `flush_mounts{}`, `list_edits{named:$FILE}`,

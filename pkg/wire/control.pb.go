@@ -2549,9 +2549,12 @@ type Get struct {
 	// none: it answers under leases of this mount, or refuses with Kind Busy.
 	IfFree bool `protobuf:"varint,13,opt,name=if_free,json=ifFree,proto3" json:"if_free,omitempty"`
 	// A Get with one of these two lists of directories asks for no rows.
-	Unused        []uint64  `protobuf:"varint,14,rep,packed,name=unused,proto3" json:"unused,omitempty"`   // recall this mount's leases
-	Upgrade       []uint64  `protobuf:"varint,15,rep,packed,name=upgrade,proto3" json:"upgrade,omitempty"` // turn this mount's read leases into write leases, where few others read
-	Firm          *FirmTurn `protobuf:"bytes,16,opt,name=firm,proto3" json:"firm,omitempty"`               // answer in a turn on `inodes`; older masters ignore this
+	Unused  []uint64  `protobuf:"varint,14,rep,packed,name=unused,proto3" json:"unused,omitempty"`   // recall this mount's leases
+	Upgrade []uint64  `protobuf:"varint,15,rep,packed,name=upgrade,proto3" json:"upgrade,omitempty"` // turn this mount's read leases into write leases, where few others read
+	Firm    *FirmTurn `protobuf:"bytes,16,opt,name=firm,proto3" json:"firm,omitempty"`               // answer in a turn on `inodes`; older masters ignore this
+	// Only the committed rows of `inodes` and `xattrs`, which may lack a mount's latest changes. The
+	// leader neither recalls nor grants a lease. Older masters ignore this.
+	NoLease       bool `protobuf:"varint,17,opt,name=no_lease,json=noLease,proto3" json:"no_lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2696,6 +2699,13 @@ func (x *Get) GetFirm() *FirmTurn {
 		return x.Firm
 	}
 	return nil
+}
+
+func (x *Get) GetNoLease() bool {
+	if x != nil {
+		return x.NoLease
+	}
+	return false
 }
 
 // FirmTurn asks the leader to refuse other mounts' commits, as Result.leased. The turn ends with a
@@ -15226,7 +15236,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vprobe_round\x18\x03 \x01(\rR\n" +
 	"probeRound\x12\x14\n" +
 	"\x05doubt\x18\x04 \x01(\x03R\x05doubt\x12\x16\n" +
-	"\x06scarce\x18\x05 \x01(\bR\x06scarce\"\xde\x03\n" +
+	"\x06scarce\x18\x05 \x01(\bR\x06scarce\"\xf9\x03\n" +
 	"\x03Get\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12#\n" +
 	"\x05names\x18\x02 \x03(\v2\r.lcfs.v1.NameR\x05names\x12!\n" +
@@ -15244,7 +15254,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aif_free\x18\r \x01(\bR\x06ifFree\x12\x16\n" +
 	"\x06unused\x18\x0e \x03(\x04R\x06unused\x12\x18\n" +
 	"\aupgrade\x18\x0f \x03(\x04R\aupgrade\x12%\n" +
-	"\x04firm\x18\x10 \x01(\v2\x11.lcfs.v1.FirmTurnR\x04firm\"N\n" +
+	"\x04firm\x18\x10 \x01(\v2\x11.lcfs.v1.FirmTurnR\x04firm\x12\x19\n" +
+	"\bno_lease\x18\x11 \x01(\bR\anoLease\"N\n" +
 	"\bFirmTurn\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06millis\x18\x02 \x01(\rR\x06millis\x12\x12\n" +

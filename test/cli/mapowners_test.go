@@ -63,6 +63,9 @@ func TestOwnersOfTwoMachines(t *testing.T) {
 	check()
 	h.run(t, "mount", "--replace", desk)
 	check()
+	wantPrinted(t, 0, 0, desk, "chmod 600 given", "") // which closes its old version, too
+	wantPrinted(t, 1001, 101, laptop, "cat .snapshots/before/given", "")
+	wantPrinted(t, 1000, 100, laptop, "! cat .snapshots/before/given 2>/dev/null", "")
 
 	for pairs, why := range map[string]string{"1000": "such as 1000:1001", "anna:1001": "such as 1000:1001",
 		"0:1000": "root keeps", "1000:0": "root keeps", "1:4294967295": "is no id", "1:2,3:2": "an earlier pair"} {

@@ -3,11 +3,13 @@ package fusefs
 import (
 	"context"
 	"encoding/binary"
+	"strings"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
@@ -42,13 +44,13 @@ func (t *trees) treeOf(node lcfs.Ino) tree {
 var snapshotHandlers = [...]func(*filesystem, *request) error{
 	1:  (*filesystem).lookupInSnapshot,
 	3:  (*filesystem).getattr,
-	5:  (*filesystem).readlink,
+	5:  (*filesystem).readlinkInSnapshot,
 	14: (*filesystem).openInSnapshot,
 	15: (*filesystem).readInSnapshot,
 	17: (*filesystem).statfs,
 	18: doNothing, // release
 	20: doNothing, // fsync
-	22: (*filesystem).getxattr,
+	22: (*filesystem).getxattrInSnapshot,
 	23: (*filesystem).listxattr,
 	25: doNothing, // flush
 	27: (*filesystem).opendirInSnapshot,
@@ -97,7 +99,12 @@ func (fs *filesystem) lookupInSnapshot(r *request) error {
 	if err != nil {
 		return fs.answerLookup(r, &a, err)
 	}
-	r.fillSnapshotEntry(&a, fs.snapshots.NoteLookup(r.ino(), &a), resultOf[fuse.EntryOut](r))
+	node := fs.snapshots.NoteLookup(r.ino(), &a)
+	if a.Mode&unix.S_IFMT == unix.S_IFLNK {
+		r.Done()                     // a readlink keeps the page locked
+		r.conn.dropPages(node, 0, 0) // the kernel would show the cached target to every user
+	}
+	r.fillSnapshotEntry(&a, node, resultOf[fuse.EntryOut](r))
 	return nil
 }
 
@@ -171,11 +178,42 @@ func (fs *filesystem) adjustRemoveError(r *request, name string, err error) erro
 	return err
 }
 
+// refuseClosed refuses a program that may not use a node of a snapshot any more; see "Closed files"
+// in package snapshotfs. A thread that acts for others, as in the kernel's NFS server, is not root.
+func (fs *filesystem) refuseClosed(r *request) error {
+	uid, isKnown := r.senderUID()
+	if !isKnown || (r.uidInHeader() == noID && caller.ActsForOthers(r.thread)) {
+		return fs.snapshots.RefuseClosed(r.call, r.ino(), noID)
+	}
+	return fs.snapshots.RefuseClosed(r.call, r.ino(), r.conn.owners.Users.Stored(uid))
+}
+
+func (fs *filesystem) readlinkInSnapshot(r *request) error {
+	if err := fs.refuseClosed(r); err != nil {
+		return err
+	}
+	return fs.readlink(r)
+}
+
+// getxattrInSnapshot guards the attributes that need the permission to read. The kernel itself asks
+// for others, such as the access list.
+func (fs *filesystem) getxattrInSnapshot(r *request) error {
+	if strings.HasPrefix(nameAfter[fuse.GetXAttrIn](r), "user.") {
+		if err := fs.refuseClosed(r); err != nil {
+			return err
+		}
+	}
+	return fs.getxattr(r)
+}
+
 func (fs *filesystem) openInSnapshot(r *request) error {
 	if in := argsOf[fuse.OpenIn](r); in.Flags&unix.O_ACCMODE != unix.O_RDONLY || in.Flags&unix.O_TRUNC != 0 {
 		return unix.EROFS
 	}
 	if _, err := fs.snapshots.GetAttr(r.call, r.ino()); err != nil {
+		return err
+	}
+	if err := fs.refuseClosed(r); err != nil {
 		return err
 	}
 	fs.pinAtOpen(r)
@@ -204,6 +242,9 @@ func (fs *filesystem) opendirInSnapshot(r *request) error {
 		return err
 	}
 	if err := fs.snapshots.OpenDir(r.call, r.ino()); err != nil {
+		return err
+	}
+	if err := fs.refuseClosed(r); err != nil {
 		return err
 	}
 	if err := fs.pinAtOpenDir(r); err != nil {

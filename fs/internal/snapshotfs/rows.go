@@ -9,9 +9,12 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// rowSource reads the rows of one snapshot for package metadata, and refuses to change any.
+// present stands for the present in place of a snapshot's number.
+const present = 0
+
+// rowSource reads the rows of one moment for package metadata, and refuses to change any.
 type rowSource struct {
-	master Master
+	get    func(context.Context, *wire.Get) (*wire.Rows, error)
 	number uint64
 }
 
@@ -21,7 +24,7 @@ var errReadOnly = lcfs.Errorf("change a snapshot", lcfs.NotPermitted, "a snapsho
 
 func (r rowSource) Get(ctx context.Context, g *wire.Get) (*wire.Rows, error) {
 	g.Snapshot = r.number
-	return r.master.Get(ctx, g)
+	return r.get(ctx, g)
 }
 
 func (rowSource) Submit(_ func(lcfs.SessionID, uint64) *wire.Command, done func(*wire.Result, error)) {

@@ -37,6 +37,7 @@ type Master interface {
 // Config holds the dependencies of Snapshots.
 type Config struct {
 	Master Master
+	Live   *metadata.DB // the present volume
 	Volume lcfs.VolumeNumber
 	Ring   *keys.Ring // the volume's present keys
 	Root   lcfs.FID   // fid that the root directory must have
@@ -56,6 +57,7 @@ type Snapshots struct {
 	cfg   Config
 	cache listCache
 	gaps  gaps
+	later laterStates
 	data  *filedata.Data
 
 	mu        sync.Mutex
@@ -249,16 +251,25 @@ func (s *Snapshots) closeUnused() {
 	}
 }
 
-// newSnapshot returns a snapshot with an empty cache.
-func (s *Snapshots) newSnapshot(i *Info) *Snapshot {
-	cfg := metadata.Config{Volume: s.cfg.Volume, Ring: s.cfg.Ring.PastAt(i.Number), Root: s.cfg.Root, Log: s.cfg.Log,
+// newDB returns an empty cache for the rows of a snapshot or of the present. Its rows never expire.
+func (s *Snapshots) newDB(number uint64) *metadata.DB {
+	cfg := metadata.Config{Volume: s.cfg.Volume, Ring: s.cfg.Ring, Root: s.cfg.Root, Log: s.cfg.Log,
 		MemoryLimit: s.cfg.MemoryLimit / maxOpen}
+	source := rowSource{s.cfg.Live.GetWithoutLease, number}
+	if number != present {
+		cfg.Ring, source.get = s.cfg.Ring.PastAt(number), s.cfg.Master.Get
+	}
 	if cfg.MemoryLimit == 0 || cfg.MemoryLimit > fullMemory {
 		cfg.MemoryLimit, cfg.MaxNodes = 0, maxNodes
 	}
-	n := metadata.New(cfg, rowSource{s.cfg.Master, i.Number})
+	n := metadata.New(cfg, source)
 	n.Grant([]lcfs.Ino{lcfs.WholeVolume}, false)
-	slot := i.slot()
+	return n
+}
+
+// newSnapshot returns a snapshot with an empty cache.
+func (s *Snapshots) newSnapshot(i *Info) *Snapshot {
+	n, slot := s.newDB(i.Number), i.slot()
 	return &Snapshot{Info: *i, files: ops.ExtentStore{Names: n}, master: s.cfg.Master,
 		Reader: ops.NewReader(n, s.data, func(ino lcfs.Ino) lcfs.Ino { return nodeOf(slot, ino) })}
 }

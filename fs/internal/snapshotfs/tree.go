@@ -34,9 +34,10 @@ type Present interface {
 // Tree serves the nodes outside the present. Its methods work like the methods of ops.Volume with
 // the same names. They take nodes, and return the inode numbers that programs see.
 type Tree struct {
-	all   *Snapshots
-	now   Present
-	views views
+	all    *Snapshots
+	now    Present
+	views  views
+	places places
 }
 
 // NewTree returns the snapshots of a volume as a tree. With shared, which may be nil, the nodes
@@ -89,6 +90,9 @@ func (v *viewedSnapshot) translateAttr(ctx context.Context, a *ops.Attr) (err er
 	if v.backup && !a.IsDir() { // tar stores every directory anyway
 		a.Ctime, err = v.all.backupCtime(ctx, v.number, a)
 	}
+	if a.Mode&meta.TypeMask == meta.TypeSymlink {
+		a.Trust = 0 // see "Closed files"
+	}
 	a.Ino = v.shownIno(a.Ino)
 	return err
 }
@@ -131,6 +135,7 @@ func (t *Tree) Lookup(ctx context.Context, parent lcfs.Ino, name string) (ops.At
 		}
 		a, err := s.Lookup(ctx, ino, name)
 		if err == nil {
+			t.places.note(s.number, ino, a.Ino, nil)
 			err = s.translateAttr(ctx, &a)
 		}
 		return a, err
@@ -301,6 +306,7 @@ func (t *Tree) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry)
 	}
 	return inView(ctx, t, dir, func(s *viewedSnapshot, ino lcfs.Ino) ([]ops.Attr, error) {
 		attrs, err := s.Present(ctx, ino, part)
+		t.places.noteListing(s.number, ino, attrs)
 		for i := 0; i < len(attrs) && err == nil; i++ {
 			err = s.translateAttr(ctx, &attrs[i])
 		}

@@ -59,12 +59,7 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 		return
 	}
 	began := time.Now()
-	if g.Snapshot != 0 || g.List.GetTree() { // neither waits for a lease
-		if g.Snapshot != 0 {
-			t.answerSnapshotGet(id, g)
-		} else {
-			t.answerTree(id, g.List)
-		}
+	if t.answerAtOnce(id, g) {
 		t.all.cfg.Metrics.Got(time.Since(began))
 		t.finishRequest()
 		return
@@ -112,6 +107,23 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 			t.retryGetAfterGate(id, g, gate, answer)
 		}
 	})
+}
+
+// answerAtOnce answers the kinds of Get that wait for no lease, and reports whether g is one.
+func (t *mountStream) answerAtOnce(id uint64, g *wire.Get) bool {
+	switch {
+	case g.Snapshot != 0:
+		t.answerSnapshotGet(id, g)
+	case g.List.GetTree():
+		t.answerTree(id, g.List)
+	case g.NoLease:
+		t.term.State.PrefetchInodes(inosFromWire(g.Inodes))
+		rows, _ := t.readRows(&wire.Get{Inodes: g.Inodes, Xattrs: g.Xattrs}, true)
+		t.sendAfterKeyring(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: rows}})
+	default:
+		return false
+	}
+	return true
 }
 
 // retryGetAfterGate calls answer each time its gate is closed, until it returns no gate.

@@ -67,7 +67,7 @@
 //
 //  1. While a session has a write lease, the leader handles no request of another session that
 //     touches the covered inodes. While a session has a read lease, the leader handles none that
-//     changes them.
+//     changes them. A Get with no_lease stands outside: its sender accepts outdated rows.
 //  2. No session gets a lease while a conflicting request of another session is under way.
 //  3. No session gets a write lease on a directory in which another session holds a file open,
 //     since that session may have data to commit. (The volume lease is no exception: the other
