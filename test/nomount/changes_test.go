@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -111,6 +112,7 @@ func TestRefusedChanges(t *testing.T) {
 			m.run(t, "rm", "-rf", top).wantRefusal(t, "top")
 			m.run(t, "mv", top, free).wantRefusal(t, "top")
 		}
+		refuseTopPatterns(t, m)
 		m.run(t, "rm", "-rf", file, "").wantRefusal(t, "empty")
 		for _, args := range [][]string{{"rm", "-r", file, ""}, {"mv", file, ""}, {"mv", "", free},
 			{"mv", "-t", "", file}, {"mkdir", "-p", free, ""}} {
@@ -125,6 +127,26 @@ func TestRefusedChanges(t *testing.T) {
 		wantNames(t, m.mounted(""), "file")
 		wantContent(t, m.mounted("file"), []byte("file"))
 	})
+}
+
+// refuseTopPatterns tries the patterns that empty variables make, and others that must still work.
+func refuseTopPatterns(t *testing.T, m *machine) {
+	dir, top := m.remote("dir"), filepath.Dir(m.mounted(""))
+	writeNamed(t, m.mounted(""), "dir/a", "dir/b")
+	check(t, os.Symlink("..", m.mounted("up")))
+	for _, stars := range []string{"//*", "*", "/**", "/*/", "./*", "/*/*", "*/./*", "*/../*", m.remote("") + "/../*",
+		m.remote("up") + "/*"} {
+		m.run(t, "rm", "-rf", stars).wantRefusal(t, "only stars")
+		m.run(t, "mv", stars, dir).wantRefusal(t, "only stars")
+	}
+	m.run(t, "mv", "/*", m.remote("file"), m.remote("free")).want(t, 1, "only stars")
+	m.run(t, "rm", "*/dir/a").wantOutput(t, "")
+	m.run(t, "rm", "/*", dir+"/*").want(t, 1, "only stars")
+	wantNames(t, m.mounted("dir"))
+	before := listNames(t, top)
+	writeNamed(t, top, "*", "a.tmp")
+	m.run(t, "rm", "*.tmp", "*", dir, m.remote("up"), "-d").wantOutput(t, "")
+	wantNames(t, top, before...)
 }
 
 func refuseNearMount(t *testing.T, m *machine) {

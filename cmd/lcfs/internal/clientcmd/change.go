@@ -17,6 +17,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
+	"lcfs/cmd/lcfs/internal/transfer"
 	"lcfs/fs"
 	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
@@ -27,7 +28,8 @@ import (
 const sureWildcards = "*?"
 
 const aboutSureWildcards = `Paths begin at the volume's top, and may have the wildcards * and ?; put them in quotes.
-Brackets are plain. A path that exists as it is written is no pattern. Inside a mount, each path must begin with a slash.`
+Brackets are plain. At the top, a pattern needs more than stars.
+A path that exists as it is written is no pattern. Inside a mount, each path must begin with a slash.`
 
 const aboutChanges = `The command names each path that fails, goes on, and ends with 1. Exit status 0 means that the
 changes are durable. --verbose names them.`
@@ -123,6 +125,61 @@ func (r *changeRun) showWork(work string) (end func()) {
 	return cli.ShowProgress(r.ctx, r.cmd.ErrOrStderr(), func() string {
 		return cli.Escape(work) + ", for " + units.RoughDuration(time.Since(began))
 	})
+}
+
+// refuseTopPatterns reports the patterns that stand for the whole volume, and returns the other
+// arguments. A script makes such a pattern of "$A/$B/*" if its variables are empty.
+func (r *changeRun) refuseTopPatterns(args []string) (others []string) {
+	r.changeEach(args, func(arg string) error {
+		isTop, err := r.isTopPattern(parseVolumePath(r.root, arg))
+		if isTop {
+			return refusePath(arg, "the pattern has only stars, at the volume's top",
+				"check the variables of the script, or name the entries")
+		} else if err == nil {
+			others = append(others, arg)
+		}
+		return err
+	})
+	return others
+}
+
+// isTopPattern reports whether only stars follow a path to the top. That path may have links, '..'
+// and wildcards of its own.
+func (r *changeRun) isTopPattern(pattern string) (bool, error) {
+	names := strings.Split(pattern, "/")
+	for i := len(names) - 1; i >= 0; i-- {
+		if names[i] == "" || names[i] == "." {
+			continue
+		}
+		if strings.Trim(names[i], "*") != "" {
+			break
+		}
+		dirs, err := transfer.ExpandWildcards(r.root, cmp.Or(strings.Join(names[:i], "/"), "."), sureWildcards)
+		if err != nil {
+			return false, err
+		}
+		for _, dir := range dirs {
+			if isTop, err := r.matchesAllOfTop(dir, names[i]); isTop || err != nil {
+				return isTop, err
+			}
+		}
+	}
+	return false, nil
+}
+
+// matchesAllOfTop reports whether dir is the top, and no entry there has the stars as its name.
+func (r *changeRun) matchesAllOfTop(dir, stars string) (bool, error) {
+	info, err := r.root.Stat(dir)
+	if transfer.IsMissing(err) || errors.Is(err, iofs.ErrPermission) || errors.Is(err, syscall.ELOOP) {
+		return false, nil // nothing matches there
+	}
+	if err != nil || fs.AttrOf(info).Ino != r.session.TopIno() {
+		return false, err
+	}
+	if _, err = r.root.Lstat(dir + "/" + stars); transfer.IsMissing(err) {
+		return true, nil
+	}
+	return false, err
 }
 
 // inspectName describes the entry that rm or mv takes out of its directory, and returns its path

@@ -68,7 +68,7 @@ func (m *mover) addTarget(args []string) []string {
 }
 
 func (m *mover) moveAll(sources []string, target string) error {
-	paths, hasWildcard, err := expandVolumePaths(m.root, sources, sureWildcards)
+	paths, hasWildcard, err := expandVolumePaths(m.root, m.refuseTopPatterns(sources), sureWildcards)
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (m *mover) moveAll(sources []string, target string) error {
 		}
 		isDir = err == nil && info.IsDir()
 	}
-	needsDir := len(paths) > 1 || hasWildcard || m.intoDir != ""
+	needsDir := len(sources) > 1 || hasWildcard || m.intoDir != ""
 	if needsDir && !isDir {
 		return refusePath(target, "it is not a directory", "'lcfs mkdir' creates one")
 	}

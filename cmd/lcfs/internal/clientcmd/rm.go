@@ -54,7 +54,7 @@ func (r *remover) removeAll(args []string) error {
 		return err
 	}
 	return r.runChanges(args, "removed", func() error {
-		paths, _, err := expandVolumePaths(r.root, args, sureWildcards)
+		paths, _, err := expandVolumePaths(r.root, r.refuseTopPatterns(args), sureWildcards)
 		r.changeEach(paths, func(path string) error {
 			if err := r.removePath(path); !r.force || !transfer.IsMissing(err) {
 				return err
