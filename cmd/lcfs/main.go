@@ -23,6 +23,7 @@ import (
 	"lcfs/cmd/lcfs/internal/projectcmd"
 	"lcfs/cmd/lcfs/internal/servercmd"
 	"lcfs/cmd/lcfs/internal/statuscmd"
+	"lcfs/cmd/lcfs/internal/suspend"
 	"lcfs/cmd/lcfs/internal/volumecmd"
 )
 
@@ -35,6 +36,9 @@ func main() {
 	}
 	if os.Args[0] == mountcmd.CacheHelperName {
 		os.Exit(cli.Report(os.Stderr, mountcmd.RunCacheHelper()))
+	}
+	if os.Args[0] == suspend.FlushHelperName {
+		os.Exit(suspend.RunFlushHelper(os.Args[1:]))
 	}
 	exit := mountcmd.TranslateHelperArgs()
 	ctx, stop := notifyOfEnd()

@@ -52,17 +52,89 @@ wait $cutOff || true
 // TestBeforeSleep pauses a busy program and one that waits for a lock. Both go on without an error
 // and lose no signal, even if the command is killed. A child of a FUSE filesystem's process is not
 // paused. Then the test pauses a program that waits for the masters.
-func TestBeforeSleep(t *testing.T) {
+func TestBeforeSleep(t *testing.T) { runAroundSleep(t, aroundSleep) }
+
+// threeOwners prepares a machine with three local volumes: root's, one for another mount namespace,
+// and that of a user who needs a further group to reach it.
+const threeOwners = harness.DropOtherMounts + `
+mount -t proc none /proc; mount -t tmpfs none /run; ip link set lo up; unset LCFS_DATA_DIR
+mknod -m 666 /run/fuse c 10 229; mount --bind /run/fuse /dev/fuse
+mkdir -p root apart team; chgrp 4343 team; chmod 770 team; chmod 755 .; cp "$1" lcfs
+await() { echo "await $1"; until eval "$1"; do sleep 0.02; done; }
+asUser="setpriv --reuid 65534 --regid 4242 --groups 4343 env -i PATH=$PATH HOME=$PWD/team TMPDIR=$PWD/team"
+$asUser mkdir -p team/user
+$asUser ./lcfs mount team/user
+./lcfs mount --data-dir root.data root
+`
+
+// neverWakes writes to files that stay open, so that their bytes would wait for 5 s. The end of the
+// script kills all mounts.
+const neverWakes = threeOwners + `
+write='exec 3>"$0"; echo words >&3; echo >"$1"; exec sleep 1000'
+unshare --mount sh -ec './lcfs mount --data-dir apart.data apart; exec sh -c "$@"' sh "$write" apart/file apart.done &
+await 'test -s apart.done'
+sh -c "$write" root/file root.done &
+$asUser sh -c "$write" team/user/file team/done &
+await 'test -s root.done -a -s team/done'
+./lcfs before-sleep >said 2>&1 &
+await 'grep -qs ready said'
+cat said; [ "$(cat said)" = "ready for sleep" ]
+`
+
+const afterRestart = threeOwners + `
+./lcfs mount --data-dir apart.data apart
+found=$(cat root/file apart/file; $asUser cat team/user/file)
+echo found $found; [ "$(echo $found)" = "words words words" ]
+`
+
+// TestFlushBeforeSleep finds the last bytes of all mounts, although their machine never wakes up.
+func TestFlushBeforeSleep(t *testing.T) { runAroundSleep(t, neverWakes, afterRestart) }
+
+// withoutServers has two mounts with changes whose master stands still, and one whose own process
+// does.
+const withoutServers = threeOwners + `
+./lcfs master --init --data-dir master --advertise 127.0.0.1:9400 >log 2>&1 & master=$!
+await 'grep -qs ^ready log'
+./lcfs token create --role chunkserver --data-dir master | ./lcfs chunkserver --join - --disk disk >chunks 2>&1 &
+await 'grep -qs ^ready chunks'
+./lcfs set replicas=1 --data-dir master
+./lcfs token create --role client --data-dir master | ./lcfs mount --join - apart
+mkdir second; ./lcfs mount --master 127.0.0.1:9400 second
+frozen=$(for p in /proc/[0-9]*; do if [ "$(stat -c %u $p)" = 65534 ]; then echo ${p#/proc/}; fi; done)
+write='echo early; : 3>"$0"; until [ -e stopped ]; do :; done; echo late; exec sleep 1000'
+sh -c "$write" a.done >apart/a &
+sh -c "$write" b.done >second/b &
+await 'test -e a.done -a -e b.done'
+kill -STOP $master $frozen; : >stopped
+began=$(date +%s%3N)
+./lcfs before-sleep >said 2>&1 & hook=$!
+await 'grep -qs ready said'
+echo "ready after $(($(date +%s%3N) - began)) ms"; cat said
+[ "$(grep -c 'flush the mount at .*/\(apart\|second\|user\): ' said)" = 3 ]
+await '! grep -qs "^lcfs-flush" /proc/[0-9]*/cmdline'
+kill -CONT $master $frozen; kill $hook
+wait $hook
+./lcfs sync apart; grep early second/a
+`
+
+// TestSleepWithoutServers lets the machine sleep although mounts cannot send their changes.
+func TestSleepWithoutServers(t *testing.T) { runAroundSleep(t, withoutServers) }
+
+// runAroundSleep runs scripts in one directory, each in namespaces of its own.
+func runAroundSleep(t *testing.T, scripts ...string) {
 	h := newHome(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	lcfs, err := filepath.Abs(h.command().Path)
 	must(t, err)
-	cmd := exec.CommandContext(ctx, "sh", "-ec", aroundSleep, "sh", lcfs)
-	cmd.Dir, cmd.Env = h.dir, h.command().Env
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNET,
-		Unshareflags: syscall.CLONE_NEWNS}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
+	for _, script := range scripts {
+		cmd := exec.CommandContext(ctx, "sh", "-ec", script, "sh", lcfs)
+		cmd.Dir, cmd.Env = h.dir, h.command().Env
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNET,
+			Unshareflags: syscall.CLONE_NEWNS}
+		out, err := cmd.CombinedOutput()
+		if t.Logf("%s", out); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -15,14 +15,18 @@ import (
 // beforeSleepCommand is the program of lcfs-sleep.service.
 func beforeSleepCommand() *cobra.Command {
 	return &cobra.Command{Use: "before-sleep", Hidden: true, Args: cli.ExactArgs(0, "no arguments"),
-		Short: "Pause the programs that use mounts, until this command ends",
+		Short: "Flush all mounts, and pause the programs that use them until this command ends",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const what = "pause the programs that use mounts"
 			if !cli.IsRoot() {
 				return cli.Fail(what, errors.New("only root may do that"), "run this as root")
 			}
+			paused, flushed := make(chan struct{}), make(chan []suspend.Unflushed, 1)
+			go func() { flushed <- suspend.Flush(cmd.Context(), paused) }()
 			waiting, err := suspend.Pause(cmd.Context(), systemd.NeededForSleep(cmd.Context()))
-			if cli.IsInterrupted(err) { // the sleep is off
+			close(paused)
+			unflushed := <-flushed
+			if cmd.Context().Err() != nil { // the sleep is off
 				return nil
 			} else if err != nil {
 				return cli.Fail(what, err, "")
@@ -30,6 +34,10 @@ func beforeSleepCommand() *cobra.Command {
 			if len(waiting) > 0 {
 				cmd.PrintErrf("lcfs: the machine may stay awake: a mount does not answer %s; end these programs\n",
 					strings.Join(waiting, ", "))
+			}
+			for _, m := range unflushed {
+				cli.Report(cmd.ErrOrStderr(), cli.Fail("flush the mount at "+m.Point, m.Err,
+					"run 'lcfs sync' there after the sleep"))
 			}
 			const status = "ready for sleep"
 			cmd.Println(status)

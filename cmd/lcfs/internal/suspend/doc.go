@@ -1,4 +1,5 @@
-// Package suspend pauses the programs that use mounts, so that the machine can go to sleep.
+// Package suspend pauses the programs that use mounts, so that the machine can go to sleep. It also
+// has the mounts send their changes, which another machine's work could undo during the sleep.
 //
 // Before it sleeps, the kernel freezes all processes at once. It cannot freeze a thread that waits
 // for a FUSE answer, and a frozen worker gives none, so the machine stays awake. Pause therefore
@@ -18,6 +19,12 @@
 // servers have, nor for a change that may still take effect; Pause just names such a program. And a
 // program may begin its first call just before the kernel freezes it.
 //
+// Flush asks all mounts at once, each through a helper process (flush.go). Only a process can take
+// on the ids of a mount's user, and only a kill ends its wait for unreachable servers. Flush then
+// waits for the helper's end, because the kernel could not freeze it. Lost changes stay unreported,
+// so their programs still get the errors. A mount that no path leads to is not flushed.
+//
 // One goroutine searches, and another stops threads. The second is bound to its own thread, which
-// is the debugger. Both last as long as the process.
+// is the debugger. Both last as long as the process. Flush has a goroutine for each mount, which
+// outlasts the call only if the mount's process stands still.
 package suspend

@@ -63,7 +63,9 @@ func (s search) mustKeepRunning(thread string) bool {
 	// A worker starts processes that call its own mount. systemd may only keep the device for a
 	// service.
 	_, parent := readStat(thread)
-	return servesFuse(thread) || parent != "1" && servesFuse("/proc/"+parent)
+	isFlushHelper := parent == strconv.Itoa(os.Getpid())
+	isFuseHelper := parent != "1" && servesFuse("/proc/"+parent)
+	return isFlushHelper || isFuseHelper || servesFuse(thread)
 }
 
 // servesFuse reports whether a process has /dev/fuse open, under any name.
