@@ -75,3 +75,25 @@ func TestSaveKeepsPassphrase(t *testing.T) {
 		}
 	}
 }
+
+// TestProtectedWhileFormatting saves the three versions of a creator's key, each with a passphrase.
+func TestProtectedWhileFormatting(t *testing.T) {
+	complete, _ := newProtectedCreator(t)
+	unfinished := *complete
+	unfinished.Volume = lcfs.VolumeID{}
+	enrolled := unfinished
+	enrolled.root = nil
+	path := filepath.Join(t.TempDir(), "key")
+	for i, step := range []struct {
+		id        *Identity
+		isRefused bool
+	}{{&enrolled, false}, {&unfinished, false}, {&enrolled, true}, {complete, false}, {&unfinished, true}} {
+		f, err := newFile(step.id, "words", 1)
+		if err == nil {
+			err = f.Save(path)
+		}
+		if (err != nil) != step.isRefused {
+			t.Errorf("step %d: %v", i, err)
+		}
+	}
+}

@@ -172,7 +172,7 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 			if err != nil {
 				return err
 			}
-			if err := checkNewPassphrase(cmd, pass, "copy", term.IsTerminal(int(os.Stdin.Fd()))); err != nil {
+			if err := cli.CheckNewPassphrase(cmd, pass, "copy", term.IsTerminal(int(os.Stdin.Fd()))); err != nil {
 				return err
 			}
 			text, err := keys.Recovery(key, pass)

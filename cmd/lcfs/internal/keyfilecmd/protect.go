@@ -98,7 +98,8 @@ func findKeysOfVolume(stateDir, prefix string) (paths []string, volume lcfs.Volu
 	}
 	for path, f := range all {
 		// a key without a volume is yet to be rewritten, perhaps by a process that cannot ask
-		if id := f.Volume.String(); f.Volume != (lcfs.VolumeID{}) && strings.HasPrefix(id, strings.ToLower(prefix)) {
+		mayChange := f.Volume != (lcfs.VolumeID{}) || f.IsProtected()
+		if id := f.Volume.String(); mayChange && strings.HasPrefix(id, strings.ToLower(prefix)) {
 			paths, volume = append(byVolume[id[:12]], path), f.Volume
 			byVolume[id[:12]] = paths
 		}
@@ -162,7 +163,7 @@ func (p *protector) rewriteKeys(cmd *cobra.Command, paths []string, opened []*ke
 		if passphrase, err = p.readNewPassphrase(cmd.Context()); err != nil {
 			return cli.Fail(protecting, err, "run this in a terminal, or give --new-passphrase-file FILE")
 		}
-		if err := checkNewPassphrase(cmd, passphrase, "key", p.newFile == ""); err != nil {
+		if err := cli.CheckNewPassphrase(cmd, passphrase, "key", p.newFile == ""); err != nil {
 			return err
 		}
 		outcome = "the new passphrase"

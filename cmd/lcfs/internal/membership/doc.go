@@ -13,6 +13,8 @@
 //	mount-points  where the machine has accepted an invitation, or has mounted its own cluster
 //	data-dir      the data directory, if the cluster is a mount's own
 //
+// With a passphrase, 'cluster create' also leaves lcfs-recovery.txt there, for a person to take.
+//
 // A further volume has the state directory STATE-DIR/volumes/NAME. If a new volume takes the name,
 // the old membership moves into a directory earlier-* there.
 package membership

@@ -41,7 +41,7 @@ func AcceptInvitation(ctx context.Context, stateDir, volume string, i pki.Invita
 		return nil, err
 	}
 	if m.Keys.Volume == (lcfs.VolumeID{}) { // the machine has joined before there was a volume
-		key, err := keys.LoadIdentity(m.KeyPath()) // such a key cannot get a passphrase
+		key, err := keys.LoadIdentity(m.KeyPath())
 		if err == nil {
 			key.Volume = i.Token.VID
 			err = m.SaveKeys(key)

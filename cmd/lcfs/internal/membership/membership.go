@@ -46,6 +46,8 @@ type Membership struct {
 
 	replaced []string // the directories of the clusters whose place this one has just taken
 	aside    string   // the new place of the membership of an earlier volume with the same name
+
+	passphrase string // with which SaveKeys locks the key, while 'cluster create' makes it
 }
 
 // MastersOfJoinedClusters returns the masters of each cluster that is not a mount's own. A cluster
@@ -172,7 +174,14 @@ func (m *Membership) KeyPath() string { return filepath.Join(m.Dir, KeyFile) }
 
 // SaveKeys writes k to the KeyFile, and updates m.Keys.
 func (m *Membership) SaveKeys(k *keys.Identity) error {
-	if err := k.Save(m.KeyPath()); err != nil {
+	save := m.saveProtected
+	if m.passphrase == "" {
+		save = func(k *keys.Identity) error { return k.Save(m.KeyPath()) }
+	}
+	if err := save(k); errors.Is(err, keys.ErrProtected) { // only a key without a volume changes
+		return lcfs.WithRemedy(errors.New("'lcfs cluster create' has not finished this machine's key"),
+			"run 'lcfs cluster create' again at a terminal")
+	} else if err != nil {
 		return err
 	}
 	saved, err := keys.ReadFile(m.KeyPath())

@@ -49,6 +49,9 @@ func (p *Passphrase) OpenKey(ctx context.Context, path string) (*keys.Identity, 
 	}
 	what, prompt := "open the key in "+path, "Passphrase for the lcfs volume "+
 		cmp.Or(VolumeNameIn(filepath.Dir(path)), f.Volume.String()[:12])+": "
+	if f.Volume == (lcfs.VolumeID{}) {
+		prompt = "Passphrase for the new lcfs volume: "
+	}
 	for try := 0; ; try++ {
 		id, err := f.Open(p.last)
 		debug.FreeOSMemory() // scrypt has taken 256 MiB

@@ -44,6 +44,10 @@ func clusterCreateCommand(newRoot func() *cobra.Command) *cobra.Command {
 machines run 'lcfs cluster join'. The volume's key stays on this machine. With --roles master,chunkserver this machine
 gets no key, and the first mount on any machine makes the volume.
 
+At a terminal, the command asks for a passphrase for a new key. That passphrase also locks a recovery copy, which you
+must move off this machine. Mounts here then ask for it, also at boot. With an empty answer, without a terminal, or with
+--keep-volume, the key gets no passphrase, and the command makes no copy.
+
 Run it as root. It checks the machine first. If it is interrupted, run it again; on a finished cluster it only prints a
 new token.`,
 		Example: "  lcfs cluster create\n  lcfs cluster create --disk /srv/disk1 --disk /srv/disk2 --address 10.0.0.1",
@@ -161,23 +165,16 @@ func (p *machinePlan) createCluster(ctx context.Context, ttl time.Duration, uses
 	if err := p.checkCreate(ctx); err != nil {
 		return err
 	}
-	if err := p.savePlan(); err != nil {
-		return err
-	}
-	if !master.Exists(p.master.Dir) {
-		first := p.master
-		first.ID = cmp.Or(first.ID, "master-1")
-		if err := master.Init(ctx, first); err != nil {
-			return cli.Fail("make a cluster in "+first.Dir, err, "choose an empty directory with --master-dir")
+	isNew := !master.Exists(p.master.Dir)
+	if isNew {
+		if err := p.askNewPassphrase(ctx); err != nil {
+			return err
 		}
 	}
-	if err := p.adoptVolume(); err != nil {
+	if err := p.startFirstMaster(ctx); err != nil {
 		return err
 	}
-	if err := p.startServer(ctx, lcfs.RoleMaster); err != nil {
-		return err
-	}
-	own, err := p.makeToken(ctx, 10*time.Minute, 1)
+	own, err := p.makeOwnToken(ctx, isNew)
 	if err != nil {
 		return err
 	}
@@ -210,6 +207,24 @@ func (p *machinePlan) createCluster(ctx context.Context, ttl time.Duration, uses
 	}
 	p.sayHowToMount(own)
 	return nil
+}
+
+// startFirstMaster saves the plan, and starts the master of a new or an adopted cluster.
+func (p *machinePlan) startFirstMaster(ctx context.Context) error {
+	if err := p.savePlan(); err != nil {
+		return err
+	}
+	if !master.Exists(p.master.Dir) {
+		first := p.master
+		first.ID = cmp.Or(first.ID, "master-1")
+		if err := master.Init(ctx, first); err != nil {
+			return cli.Fail("make a cluster in "+first.Dir, err, "choose an empty directory with --master-dir")
+		}
+	}
+	if err := p.adoptVolume(); err != nil {
+		return err
+	}
+	return p.startServer(ctx, lcfs.RoleMaster)
 }
 
 // joinCluster adds this machine to the token's cluster.
@@ -261,7 +276,7 @@ func (p *machinePlan) sayHowToMount(t pki.Token) {
 	p.say("\nTo use the files here: %s", mount)
 	if m.Keys.HasRoot() {
 		p.say("Then, to let another machine use them: sudo lcfs key invite")
-		p.say("Without the key nobody can read them. Keep a copy elsewhere: sudo lcfs key recovery > lcfs-recovery.txt")
+		p.adviseOnRecovery(m)
 	}
 }
 

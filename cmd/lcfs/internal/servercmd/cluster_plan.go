@@ -56,6 +56,7 @@ type machinePlan struct {
 	seat     [16]byte // see pki.Token
 	// clientIsOut says that the masters refuse this machine's identity for mounts.
 	clientIsOut bool
+	passphrase  string // that a person has chosen for the creator's key in this run
 }
 
 func (p *machinePlan) declareFlags(cmd *cobra.Command) {

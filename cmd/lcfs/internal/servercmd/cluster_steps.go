@@ -24,7 +24,6 @@ import (
 	"lcfs/internal/units"
 	"lcfs/master"
 	"lcfs/pkg/disk"
-	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
@@ -94,7 +93,7 @@ func (p *machinePlan) enrolAndStart(ctx context.Context, t pki.Token, roles ...l
 			err = chunkserver.Join(ctx, p.chunks, t.String())
 		default:
 			var m *membership.Membership
-			if m, err = membership.Join(ctx, p.stateDir, "", t); err == nil {
+			if m, err = membership.JoinWithPassphrase(ctx, p.stateDir, "", t, p.passphrase); err == nil {
 				err = m.MarkJoined()
 			}
 		}
@@ -166,12 +165,16 @@ func (p *machinePlan) makeVolume(ctx context.Context, t pki.Token) error {
 	if err != nil || m.Keys.Volume != (lcfs.VolumeID{}) || t.VID != (lcfs.VolumeID{}) && !m.Keys.HasRoot() {
 		return err
 	}
-	key, err := keys.LoadIdentity(m.KeyPath()) // without a volume, it cannot get a passphrase
+	key, err := p.openUnfinishedKey(ctx, m)
 	if err != nil {
 		return cli.Fail("make the volume", err, "")
 	}
 	p.say("Making the volume. Its key is in %s.", m.Dir)
-	ctx, cancel := cli.WithPatience(ctx)
+	patience := cli.Patience
+	if m.Keys.IsProtected() {
+		patience += time.Minute // a slow machine takes seconds each time that it locks the key
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	return cli.Fail("make the volume", fs.Format(ctx, fs.Config{Masters: t.Masters, Identity: m.Identity, Keys: key,
 		LastKeyring: filepath.Join(m.Dir, membership.KeyringFile), Name: "format", Log: slog.New(slog.DiscardHandler)},

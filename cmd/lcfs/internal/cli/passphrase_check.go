@@ -1,4 +1,4 @@
-package keyfilecmd
+package cli
 
 import (
 	"errors"
@@ -7,22 +7,20 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-
-	"lcfs/cmd/lcfs/internal/cli"
 )
 
-// checkNewPassphrase refuses a passphrase from a terminal that its owner would not type again. One
+// CheckNewPassphrase refuses a passphrase from a terminal that its owner would not type again. One
 // from a file or a pipe gets a warning, as scripts rely on it. of names the thing that it protects.
-func checkNewPassphrase(cmd *cobra.Command, passphrase, of string, isTyped bool) error {
+func CheckNewPassphrase(cmd *cobra.Command, passphrase, of string, isTyped bool) error {
 	const good = 12 // characters
 	if unseen := describeUnseenSpace(passphrase); unseen != "" && isTyped {
-		return cli.Fail("read the passphrase", errors.New("it "+unseen), "type it again, with plain spaces between the words")
+		return Fail("read the passphrase", errors.New("it "+unseen), "type it again, with plain spaces between the words")
 	} else if unseen != "" {
-		cli.PrintWarning(cmd, "the passphrase %s, so its visible words will not open the %s; remove that, and run the "+
+		PrintWarning(cmd, "the passphrase %s, so its visible words will not open the %s; remove that, and run the "+
 			"command again", unseen, of)
 	}
 	if utf8.RuneCountInString(passphrase) < good {
-		cli.PrintWarning(cmd, "the passphrase has fewer than %d characters, so a thief of the %s may guess it; "+
+		PrintWarning(cmd, "the passphrase has fewer than %d characters, so a thief of the %s may guess it; "+
 			"five random words are safe", good, of)
 	}
 	return nil

@@ -1,4 +1,4 @@
-package keyfilecmd
+package cli
 
 import (
 	"strings"
@@ -13,10 +13,10 @@ func TestUnseenSpaces(t *testing.T) {
 		"green horse battery\u200b": true} {
 		cmd, said := &cobra.Command{}, &strings.Builder{}
 		cmd.SetErr(said)
-		if err := checkNewPassphrase(cmd, passphrase, "key", true); (err != nil) != isOdd {
+		if err := CheckNewPassphrase(cmd, passphrase, "key", true); (err != nil) != isOdd {
 			t.Errorf("at a terminal, %+q gives %v", passphrase, err)
 		}
-		if err := checkNewPassphrase(cmd, passphrase, "key", false); err != nil || (said.Len() > 0) != isOdd {
+		if err := CheckNewPassphrase(cmd, passphrase, "key", false); err != nil || (said.Len() > 0) != isOdd {
 			t.Errorf("from a file, %+q gives %v and %q", passphrase, err, said)
 		}
 	}
