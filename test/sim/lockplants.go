@@ -18,6 +18,6 @@ var lockPlants = []plant{
 		"return f != nil &&",
 		"return !PLANTED && f != nil &&"},
 	{"locks: written bytes pass the fence", "fs/internal/filedata/write.go",
-		"for fence.IsClosed() {",
-		"for !PLANTED && fence.IsClosed() {"},
+		"if fence.IsClosed() {",
+		"if !PLANTED && fence.IsClosed() {"},
 }

@@ -114,6 +114,8 @@ var elsewhere = map[string][2]string{
 const store, state, consensus = "chunkserver/internal/store/", "master/internal/state/", "master/internal/consensus/"
 
 var plants = []plant{
+	{"closed files: a change overtakes their bytes", "fs/internal/metadata/journal_closed.go",
+		"if !tx.writes || tx.bytes ||", "if PLANTED || !tx.writes || tx.bytes ||"},
 	{"sync log: a flush ends no record", "fs/internal/filedata/write_synclog.go",
 		"if countFlush(1) {", "if countFlush(1) && !PLANTED {"},
 	{"sync log: an entry during a flush", "fs/internal/filedata/write_synclog.go",

@@ -54,27 +54,28 @@ type chunk struct {
 	lastCommit   time.Time // time of the last commit
 
 	// Guarded by turn.
-	header      []byte // nil: the masters opened no chunk
-	id          lcfs.ChunkID
-	keys        *seal.Keys
-	blocks      *seal.Chunk
-	chain       Chain
-	tree        *merkle.Tree
-	out         []byte            // sealed and not sent
-	hashed      int               // bytes of out that are in the tree
-	tail        uint32            // chunk offset of the end of out
-	length      uint32            // committed
-	root        lcfs.Hash         // covers the first length bytes
-	syncedTo    uint32            // synced on all replicas, as far as the masters know
-	synced      *syncResult       // a sync that the masters do not know yet
-	batch       batch             // appended since the last commit began
-	busy        bool              // a commit is in flight
-	unsent      func(attend bool) // sends that commit; taken before the turn ends
-	syncing     bool              // a sync of redo is in flight
-	used        time.Time         // when the chunk last had work
-	idleCheckAt time.Time         // when the next check for idleness wakes the goroutine
-	idleCheckIn time.Duration     // the delay of that check; 0 after an idle period
-	spareRedo   []byte            // buffer of a committed batch, for reuse
+	header       []byte // nil: the masters opened no chunk
+	id           lcfs.ChunkID
+	keys         *seal.Keys
+	blocks       *seal.Chunk
+	chain        Chain
+	tree         *merkle.Tree
+	out          []byte            // sealed and not sent
+	hashed       int               // bytes of out that are in the tree
+	tail         uint32            // chunk offset of the end of out
+	length       uint32            // committed
+	root         lcfs.Hash         // covers the first length bytes
+	syncedTo     uint32            // synced on all replicas, as far as the masters know
+	synced       *syncResult       // a sync that the masters do not know yet
+	batch        batch             // appended since the last commit began
+	busy         bool              // a commit is in flight
+	unsent       func(attend bool) // sends that commit; taken before the turn ends
+	syncing      bool              // a sync of redo is in flight
+	used         time.Time         // when the chunk last had work
+	idleCheckAt  time.Time         // when the next check for idleness wakes the goroutine
+	idleCheckIn  time.Duration     // the delay of that check; 0 after an idle period
+	lastDeferred chan struct{}     // closed when all Deferred commits so far have ended; may be nil
+	spareRedo    []byte            // buffer of a committed batch, for reuse
 }
 
 // batch holds the jobs of one commit.
@@ -85,6 +86,9 @@ type batch struct {
 	plain int64  // the same without compression: the jobs hold that much memory
 	redo  []byte // the appended bytes, while they are few enough for redo
 	wait  bool   // a caller waits for one of the jobs
+
+	result   <-chan error  // of the updates, if their commit is Deferred
+	previous chan struct{} // chunk.lastDeferred when the commit began
 }
 
 type sealedJob struct {

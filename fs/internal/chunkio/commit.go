@@ -2,6 +2,7 @@ package chunkio
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"time"
@@ -91,7 +92,7 @@ func (c *chunk) startCommit() *failure {
 		c.synced = nil
 	}
 	b := c.batch
-	c.batch = batch{}
+	c.batch, b.previous = batch{}, c.lastDeferred
 	c.syncAndCommit(b, commit)
 	return nil
 }
@@ -123,6 +124,9 @@ func (c *chunk) syncAndCommit(b batch, commit *meta.ChunkCommit) {
 func (c *chunk) submitCommit(b batch, commit *meta.ChunkCommit) (send func(attend bool)) {
 	updates, chunks := b.fileUpdates(c.w.cfg.BlockSize), []meta.ChunkCommit{*commit}
 	done := func(err error) {
+		if deferred, ok := err.(Deferred); ok {
+			b.result, err = deferred.Result, nil
+		}
 		if err != nil {
 			c.handleCommitResult(b, commit, &failure{committing, err})
 		} else {
@@ -130,7 +134,7 @@ func (c *chunk) submitCommit(b batch, commit *meta.ChunkCommit) (send func(atten
 		}
 	}
 	if s, ok := c.w.cfg.Commits.(Starter); ok {
-		return s.Start(c.w.ctx, updates, chunks, done)
+		return s.Start(context.WithValue(c.w.ctx, previousKey{}, b.previous), updates, chunks, done)
 	}
 	return func(bool) { go func() { done(c.w.cfg.Commits.Commit(c.w.ctx, updates, chunks)) }() }
 }
@@ -213,11 +217,7 @@ func (c *chunk) finishCommit(b batch, commit *meta.ChunkCommit, f *failure) *fai
 		}
 	}
 	if f != nil {
-		if kind := lcfs.KindOf(f.err); f.stage == committing && !slices.Contains(blamelessKinds, kind) {
-			for _, j := range b.jobs {
-				j.refused, j.alone = j.alone, true
-			}
-		}
+		b.blameJobs(f)
 		c.batch.jobs = append(b.jobs, c.batch.jobs...)
 		return f
 	}
@@ -226,6 +226,34 @@ func (c *chunk) finishCommit(b batch, commit *meta.ChunkCommit, f *failure) *fai
 	if c.synced != nil && c.synced.length <= c.syncedTo { // this commit reported a later sync
 		c.synced = nil
 	}
+	if b.result != nil {
+		c.w.noteCommit(c, 0)
+		ended := make(chan struct{})
+		c.lastDeferred = ended
+		c.w.wg.Go(func() {
+			defer close(ended)
+			c.awaitUpdates(b)
+			if b.previous != nil {
+				<-b.previous
+			}
+		})
+	} else {
+		c.finishJobs(b)
+	}
+	return nil
+}
+
+// blameJobs makes each job try alone, or fail, if the masters have refused the content of a commit.
+func (b *batch) blameJobs(f *failure) {
+	if f.stage == committing && !slices.Contains(blamelessKinds, lcfs.KindOf(f.err)) {
+		for _, j := range b.jobs {
+			j.refused, j.alone = j.alone, true
+		}
+	}
+}
+
+// finishJobs reports the jobs of a batch as committed.
+func (c *chunk) finishJobs(b batch) {
 	c.w.noteCommit(c, len(b.jobs))
 	for _, j := range b.jobs {
 		if j.Stored != nil {
@@ -233,7 +261,33 @@ func (c *chunk) finishCommit(b batch, commit *meta.ChunkCommit, f *failure) *fai
 		}
 		j.Done(nil)
 	}
-	return nil
+}
+
+// awaitUpdates ends the jobs of a Deferred commit, without turn. They count as the chunk's jobs
+// until then, as the masters erase a closed chunk that no file uses.
+func (c *chunk) awaitUpdates(b batch) {
+	f := &failure{stage: committing}
+	select {
+	case f.err = <-b.result:
+	case <-c.w.ctx.Done():
+		f.err = lcfs.E("commit", lcfs.Interrupted, c.w.ctx.Err())
+	}
+	if f.err == nil {
+		c.finishJobs(b)
+		c.wakeUp() // a retired chunk may be done now
+		return
+	}
+	b.blameJobs(f)
+	c.w.mu.Lock()
+	c.jobs -= len(b.jobs)
+	c.w.retireChunk(c)
+	c.w.mu.Unlock()
+	c.w.noteFailure(c, f.err)
+	jobs := make([]*Job, len(b.jobs))
+	for i, j := range b.jobs {
+		jobs[i] = j.Job
+	}
+	c.w.retryJobs(jobs, f)
 }
 
 // stage is the step at which a chunk failed.
@@ -299,6 +353,13 @@ func (w *Writer) retryJobs(jobs []*Job, f *failure) {
 		w.full = now
 	}
 	full := w.full
+	// one full server proves nothing, so a failed write counts only the second time
+	hasFailedBefore := slices.ContainsFunc(jobs, func(j *Job) bool { return !j.full.IsZero() })
+	isFull := kind == lcfs.NoSpace && (f.stage != writing || hasFailedBefore)
+	isForProgram := slices.ContainsFunc(jobs, func(j *Job) bool { return j.Instead == nil })
+	if isForProgram && (comes || isFull) {
+		w.noRoomAt = now
+	}
 	w.mu.Unlock()
 	for _, j := range jobs {
 		j.again = true

@@ -62,6 +62,28 @@ type Starter interface {
 		done func(error)) (send func(attend bool))
 }
 
+// Deferred is an outcome of Starter.Start. The chunk lengths are committed, but the updates wait
+// for further commits, perhaps of the same chunk. Result gets their outcome, as in
+// Committer.Commit.
+type Deferred struct{ Result <-chan error }
+
+type previousKey struct{}
+
+// PreviousCommit returns a channel that is closed when the earlier Deferred commits of the chunk
+// have ended, or nil if they have. The commit of ctx must not overtake them, or a growing file
+// would have a hole for a moment.
+func PreviousCommit(ctx context.Context) <-chan struct{} {
+	previous, _ := ctx.Value(previousKey{}).(chan struct{})
+	select {
+	case <-previous:
+		return nil
+	default:
+		return previous
+	}
+}
+
+func (Deferred) Error() string { return "the updates wait for further commits" }
+
 // Master opens and closes chunks.
 type Master interface {
 	// Open returns a new chunk of this session, with capabilities to append. avoid names servers

@@ -15,7 +15,9 @@
 // The goroutine that holds the chunk's lock, chunk.turn, seals the job's runs into blocks, hashes
 // them into the chunk's tree and appends them (chunk.go). When a caller waits, or enough data has
 // gathered, all appended jobs become one commit (commit.go). The chunk appends the next jobs
-// meanwhile. The Writer calls Job.Done when the masters have applied the commit.
+// meanwhile. The Writer calls Job.Done when the masters have applied the commit. The masters may
+// get a chunk's new length before the extents (Deferred); the chunk then goes on with the next
+// jobs.
 //
 // # Invariants
 //
@@ -35,12 +37,12 @@
 //
 // # Goroutines and locks
 //
-// Each open chunk has one goroutine, and one more while its replicas sync; Close ends them. Waking
-// a goroutine takes longer than sealing and hashing a small write. So a caller that waits for a
-// small write does the work itself, in Writer.Attend: it takes chunk.turn if that lock is free,
-// builds the commit, releases the lock and sends the commit. The goroutine that receives the
-// masters' answer calls Done; usually this is the same caller. The chunk's goroutine does all work
-// that can fail or that waits for a chunkserver.
+// Each open chunk has one goroutine, one more while its replicas sync, and one for each Deferred
+// commit; Close ends them. Waking a goroutine takes longer than sealing and hashing a small write.
+// So a caller that waits for a small write does the work itself, in Writer.Attend: it takes
+// chunk.turn if that lock is free, builds the commit, releases the lock and sends the commit. The
+// goroutine that receives the masters' answer calls Done; usually this is the same caller. The
+// chunk's goroutine does all work that can fail or that waits for a chunkserver.
 //
 // Writer.mu guards the assignment of jobs to chunks. It is held briefly, and never over a call to
 // the masters, to a chunkserver or to Done. Callers of Write may hold locks that Done takes;

@@ -118,6 +118,7 @@ type Writer struct {
 	avoid    map[string]time.Time // servers that failed; guarded by mu
 	failures int                  // chunks given up since the last commit; guarded by mu
 	full     time.Time            // since when there has been no room; guarded by mu
+	noRoomAt time.Time            // see LacksRoom; guarded by mu
 	progress uint64               // see Progress; guarded by mu
 	hurries  uint64               // counts the calls of CommitSoon; guarded by mu
 	// see queueForCompression: each channel is closed when the latest job of its line has a chunk;
@@ -368,6 +369,14 @@ func (w *Writer) Progress() uint64 {
 	return w.progress
 }
 
+// LacksRoom reports whether the last try to store a program's bytes has found no room, a moment
+// ago.
+func (w *Writer) LacksRoom() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Since(w.noRoomAt) < 2*maxBackoff
+}
+
 // noteAppend is called after each append.
 func (w *Writer) noteAppend() {
 	w.mu.Lock()
@@ -381,7 +390,7 @@ func (w *Writer) noteAppend() {
 func (w *Writer) noteCommit(c *chunk, jobs int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.failures, w.full = 0, time.Time{}
+	w.failures, w.full, w.noRoomAt = 0, time.Time{}, time.Time{}
 	w.progress += uint64(jobs)
 	c.jobs -= jobs
 	c.lastCommit = time.Now()

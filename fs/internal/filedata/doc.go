@@ -5,10 +5,10 @@
 //
 // Write copies bytes into the file's buffers and records them in an interval map, the dirty ranges
 // (file.go). Sequential writes are flushed at once, in pieces of 4 MiB. Other dirty bytes are
-// flushed after 5 s, under memory pressure, or by Flush (write.go, write_flush.go). FlushSoon
-// cuts the 5 s to 20 ms (write_soon.go). A flush moves the bytes to a second map, file.flushing,
-// where they never change, and hands them to package chunkio as jobs. When a job is committed, its
-// bytes are in the file's extents and leave that map.
+// flushed after 5 s, under memory pressure, or by Flush (write.go, write_flush.go). NoteClose cuts
+// the 5 s to 400 ms, and FlushSoon to 20 ms (write_soon.go). A flush moves the bytes to a second
+// map, file.flushing, where they never change, and hands them to package chunkio as jobs. When a
+// job is committed, its bytes are in the file's extents and leave that map.
 //
 // The jobs in flight for one file never overlap, so they may be committed in any order. Bytes that
 // a program overwrites meanwhile stay dirty until their older version is committed.
@@ -19,6 +19,14 @@
 // lost after all if another mount changes the file's content meanwhile. To tell that, the file
 // learns of each new version of its record (NoteVersion), whatever the metadata cache forgets.
 // The pages of an open file outlive the end of a session, under the same check (write_guard.go).
+//
+// # Closed files
+//
+// Package metadata lets no change overtake the bytes of a closed file. It asks for these files
+// before each change (write_closed.go), and either waits for their commit or has its next batch
+// carry them. All pending bytes of a carried file must fit into that batch, and must be in flight
+// at once. So a later write waits for the batch if it needs further extents, or if jobs have begun.
+// Bytes that wait for room, or that the sync log has, hold no change back.
 //
 // # The sync log
 //

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/chunkio/chunktest"
@@ -87,6 +88,7 @@ func testEachStep(t *testing.T) {
 			c.CloseAll()
 			m.write(100, 50<<10)
 			m.check()
+			synctest.Wait() // a failed chunk is closed after its jobs have moved on
 			f.mu.Lock()
 			if f.count == 0 && hit == 0 {
 				t.Errorf("no %s has failed", op)

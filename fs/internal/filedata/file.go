@@ -39,6 +39,9 @@ type file struct {
 	large bool         // the file fills chunks of its own
 	rules Rules        // as of the last write
 	party shares.Party // of the last write
+	// Data.writes after the last write
+	lastWrite uint64
+	reserved  reservation // see write_closed.go
 	// the file's creation was lost, and Config.Keep already has its bytes
 	unmade bool
 	// see write_mapped.go

@@ -44,7 +44,7 @@ type Data struct {
 	piece    int64        // the greatest pieceSize
 	block    int64        // plaintext in a full block
 	kick     chan struct{}
-	soonDue  chan struct{} // signals that the files in soon have waited for soonAfter
+	writes   atomic.Uint64 // see CountWrites
 
 	firstLiveSession atomic.Uint64 // sessions with lower numbers have ended; see NoteSessionEnd
 	checkpoints      checkpoints
@@ -60,9 +60,11 @@ type Data struct {
 	ending sync.RWMutex // held while wg grows, and while ctx ends
 	wg     sync.WaitGroup
 
-	mu    sync.Mutex
-	files map[lcfs.Ino]*file    // files that are pinned, dirty or being flushed; guarded by mu
-	soon  map[lcfs.Ino]struct{} // see FlushSoon; guarded by mu
+	mu         sync.Mutex
+	files      map[lcfs.Ino]*file // files that are pinned, dirty or being flushed; guarded by mu
+	closed     closedFiles        // guarded by mu
+	soon       flushTimer         // see FlushSoon
+	afterClose flushTimer         // see NoteClose
 }
 
 // New returns a Data. It flushes old dirty data only while Run runs.
@@ -103,7 +105,9 @@ func New(cfg Config) *Data {
 		kick:   make(chan struct{}, 1),
 		files:  map[lcfs.Ino]*file{},
 
-		soonDue: make(chan struct{}, 1),
+		closed:     closedFiles{waiting: map[lcfs.Ino]uint64{}},
+		soon:       newFlushTimer(soonAfter),
+		afterClose: newFlushTimer(closedAfter),
 	}
 	d.checkpoints.turn = make(slots, 1)
 	d.mem.allowed = d.allowedBytes
@@ -139,10 +143,13 @@ func (d *Data) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-d.kick:
+			d.addCarriedToCommit()
 			d.flushOld(0)
 			d.writer.CommitSoon()
-		case <-d.soonDue:
-			d.flushDue()
+		case <-d.soon.due:
+			d.flushSoonFiles()
+		case <-d.afterClose.due:
+			d.flushDue(&d.afterClose)
 		case <-second.C:
 			d.reviewLimit()
 			d.writer.SyncRedo()
@@ -204,6 +211,7 @@ func (d *Data) unpin(f *file) {
 	f.pins--
 	if f.pins == 0 && f.isClean() { // without pins, no goroutine can change f
 		delete(d.files, f.ino)
+		delete(d.closed.waiting, f.ino)
 		f.history.record.Drop()
 		f.record.Drop()
 		f.setWaitingBytes(0)

@@ -191,6 +191,7 @@ func (d *Data) Inherit() error {
 		if since := f.record.Word(fileMapped); since > 1 {
 			f.waitsSince = int64(since)
 		}
+		d.NoteClose(f.ino) // no record says whether the file was closed
 	}
 	d.inheritLost()
 	return d.inheritSyncLog()

@@ -89,13 +89,13 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rule
 	}
 	f := d.pinFile(ino, true)
 	defer d.unpin(f)
-	if err := f.lockForChange(ctx); err != nil {
+	if err := f.lockForChange(ctx, lcfs.Range{Off: off, Len: int64(len(p))}); err != nil {
 		d.mem.add(who, -counted)
 		return err
 	}
 	defer f.mu.Unlock()
 	f.recordWriteForTakeover(fid, mtime, rules)
-	f.party = who
+	f.party, f.lastWrite = who, d.writes.Add(1)
 	waiting := d.mem.add(who, f.writeOnce(note, off, p)-counted)
 	f.guardPendingBytes()
 	f.flushIfSequential(off, int64(len(p)))
@@ -105,18 +105,25 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rule
 	return nil
 }
 
-// lockForChange takes mu, unless the call of ctx is interrupted or its program has lost a lock.
-// LoseDirty takes mu, too. So the change either belongs to the session in which the program had its
-// locks, or fails here.
-func (f *file) lockForChange(ctx context.Context) error {
+// lockForChange takes mu for a write to r, unless the call of ctx is interrupted or its program has
+// lost a lock. LoseDirty takes mu, too. So the change either belongs to the session in which the
+// program had its locks, or fails here. The write may also have to wait for a batch that carries
+// the file.
+func (f *file) lockForChange(ctx context.Context, r lcfs.Range) error {
 	fence := losses.FenceOf(ctx)
-	f.mu.Lock()
-	for fence.IsClosed() {
+	for {
+		f.mu.Lock()
+		await := f.findBatchToAwait(r)
+		if fence.IsClosed() {
+			await = func(context.Context) error { return fence.Reopen() }
+		}
+		if await == nil {
+			break
+		}
 		f.mu.Unlock()
-		if err := fence.Reopen(); err != nil {
+		if err := await(ctx); err != nil {
 			return err
 		}
-		f.mu.Lock()
 	}
 	err := interrupt.GuardOf(ctx).BeginChange()
 	if err != nil {

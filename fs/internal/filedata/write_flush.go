@@ -78,6 +78,23 @@ func (d *Data) WriteOutIf(ctx context.Context, which func(lcfs.Ino) bool) error 
 	return d.flushFiles(ctx, files, everything)
 }
 
+// CountWrites returns the number of writes so far.
+func (d *Data) CountWrites() uint64 { return d.writes.Load() }
+
+// ListWrittenAfter returns the files with uncommitted bytes that were written after CountWrites had
+// returned count. For 0, it also returns the files of the previous process.
+func (d *Data) ListWrittenAfter(count uint64) (inos []lcfs.Ino) {
+	if count != 0 && count == d.CountWrites() {
+		return nil
+	}
+	all := d.pinAll()
+	defer unpinAll(all)
+	for _, f := range selectFiles(all, func(f *file) bool { return count == 0 || f.lastWrite > count }) {
+		inos = append(inos, f.ino)
+	}
+	return inos
+}
+
 // LoseDirty drops all dirty data that is neither in flight, nor under GuardStores, nor of a logged
 // file. Call it when the session has ended; err says why.
 func (d *Data) LoseDirty(err error) {
@@ -127,6 +144,9 @@ func (d *Data) flushFilesAs(ctx context.Context, files []*file, r lcfs.Range, pr
 
 // commitFiles is flushFilesAs without the sync log.
 func (d *Data) commitFiles(ctx context.Context, files []*file, r lcfs.Range, proto chunkio.Job) (waiting error) {
+	if len(files) > 0 && r.Len > 0 {
+		d.addCarriedToCommit()
+	}
 	// The first round skips bytes whose older version is still in flight. The second round takes
 	// them.
 	for left, round := true, 0; left && round < 2; round++ {
@@ -235,7 +255,7 @@ func withLockedFile(d *Data, ino lcfs.Ino, do func(f *file)) {
 }
 
 // PendingBytes returns how many bytes of a file are dirty or in flight.
-func (d *Data) PendingBytes(ino lcfs.Ino) (sum int64) {
+func (d *Data) PendingBytes(ino lcfs.Ino) int64 {
 	f := d.pinFile(ino, false)
 	if f == nil {
 		return 0
@@ -243,6 +263,11 @@ func (d *Data) PendingBytes(ino lcfs.Ino) (sum int64) {
 	defer d.unpin(f)
 	f.mu.RLock()
 	defer f.mu.RUnlock()
+	return f.sumPendingBytes()
+}
+
+// sumPendingBytes is PendingBytes. The caller holds mu.
+func (f *file) sumPendingBytes() (sum int64) {
 	for _, m := range [...]*ranges.Map[piece]{&f.dirty, &f.flushing} {
 		for _, it := range m.All() {
 			sum += it.Len
@@ -320,7 +345,7 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rul
 	}
 	f := d.pinFile(ino, true)
 	defer d.unpin(f)
-	if err := f.lockForChange(ctx); err != nil {
+	if err := f.lockForChange(ctx, lcfs.Range{}); err != nil {
 		d.mem.add(who, -counted)
 		return err
 	}

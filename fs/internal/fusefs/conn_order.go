@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// lateClose is the longest that a lock request waits to learn whether the holder, a program of
-	// the same mount, has already closed the file.
+	// lateClose is the longest that a request waits to learn whether a program of the same mount
+	// has already closed a file.
 	lateClose = 50 * time.Millisecond
 	inOrder   = 4096 // requests whose order is tracked
 	// maxBackground is how many background requests, such as RELEASE, the kernel sends before it
@@ -44,15 +44,18 @@ func (o *requestOrder) isHandledBefore(unique uint64) bool {
 // returned before the program made the request, or for lateClose at most. The kernel does not wait
 // for the answer to a RELEASE, and sends no RELEASE before the handle's reads and writes are
 // answered.
-func (r *request) awaitCloses() {
-	if r.conn.hasHandledCloses(r) {
+func (r *request) awaitCloses() { r.awaitEarlier(&r.conn.order, r.conn.hasHandledCloses) }
+
+// awaitEarlier waits until isReady returns true, which depends on the earlier requests of order.
+func (r *request) awaitEarlier(order *requestOrder, isReady func(*request) bool) {
+	if isReady(r) {
 		return
 	}
 	_, watch := wait.After(lateClose)
 	defer watch.Stop()
-	for pause := 50 * time.Microsecond; !r.conn.hasHandledCloses(r); pause = min(2*pause, lateClose/4) {
+	for pause := 50 * time.Microsecond; !isReady(r); pause = min(2*pause, lateClose/4) {
 		if watch.Elapsed() > lateClose {
-			r.conn.order.all.Store(r.unique) // an earlier request never arrives: its program was killed
+			order.all.Store(r.unique) // an earlier request never arrives: its program was killed
 			return
 		}
 		if wait.Sleep(r, pause) != nil {

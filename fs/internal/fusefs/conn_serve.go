@@ -60,6 +60,7 @@ type conn struct {
 	reading atomic.Int32 // readers that are inside read(2), or wait for the budget
 	standby standby      // armed while there is no reader
 	order   requestOrder
+	closes  closeOrder
 
 	ending        atomic.Bool // set by Server.PreferWriteBack
 	onlyWriteBack atomic.Bool // all other requests fail

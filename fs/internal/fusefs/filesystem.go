@@ -110,6 +110,7 @@ const (
 	opGetattr       = 3
 	opMkdir         = 9
 	opRename        = 12
+	opOpen          = 14
 	opRead          = 15
 	opWrite         = 16
 	opRelease       = 18
@@ -143,6 +144,7 @@ func isOperation(opcode uint32) bool {
 func (fs *filesystem) handle(r *request) fuse.Status {
 	r.n, r.party = 0, shares.Party{}
 	h := argsOf[fuse.InHeader](r)
+	fs.noteArrival(r)
 	switch h.Opcode {
 	case opForget, opBatchForget:
 		fs.forget(r)
@@ -190,6 +192,7 @@ func (fs *filesystem) runOperation(r *request, op string) error {
 	if r.answered.Load() {
 		return errHandleGone
 	}
+	fs.awaitClosesBeforeChange(r)
 	do := fs.handlerFor(r.opcode, r.ino())
 	if fs.dirSync && !snapshotfs.IsNode(r.ino()) {
 		return fs.runDurably(r, op, do)

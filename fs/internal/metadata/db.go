@@ -178,22 +178,38 @@ func (v *DB) ChangeAndWait(ctx context.Context, fn func(*Tx) error) error {
 	return v.runTx(ctx, &Tx{v: v, writes: true, alone: true}, fn)
 }
 
-// StartChange is like ChangeAndWait, but does not wait. The goroutine that receives the masters'
-// answer calls done once with the outcome; done must not block. If the change must first wait for
-// anything else, a new goroutine does so. The change is sent when the caller calls send; see
-// chunkio.Starter.
+// StartChange is like ChangeAndWait for a commit of file data, but does not wait. The goroutine
+// that receives the masters' answer calls done once with the outcome; done must not block. If the
+// change must first wait for anything else, a new goroutine does so. The change is sent when the
+// caller calls send; see chunkio.Starter. After ErrBatchWaits, the caller must call OfferCommit.
 func (v *DB) StartChange(ctx context.Context, fn func(*Tx) error, done func(error)) (send func(attend bool)) {
+	return v.StartChangeAfter(ctx, nil, fn, done)
+}
+
+// StartChangeAfter is StartChange for a commit that first waits until previous is closed, unless
+// that is nil.
+func (v *DB) StartChangeAfter(ctx context.Context, previous <-chan struct{}, fn func(*Tx) error,
+	done func(error)) (send func(attend bool)) {
 	tx := &Tx{v: v, writes: true, alone: true, bytes: true}
-	goOn := func() { done(v.runTx(ctx, tx, fn)) }
-	sent := v.tryQueueChange(tx, fn, func(err error) {
-		if lcfs.KindOf(err) == lcfs.Conflict {
-			go goOn()
-		} else {
-			done(err)
+	run := func() error {
+		if previous != nil {
+			<-previous
 		}
-	})
-	if !sent {
-		go goOn()
+		return v.runTx(ctx, tx, fn)
+	}
+	answered := func(err error) {
+		if lcfs.KindOf(err) != lcfs.Conflict {
+			done(err)
+			return
+		}
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.continueCommit(run, done)
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if previous != nil || !v.tryQueueChange(tx, fn, answered) {
+		v.continueCommit(run, done)
 	}
 	return func(attend bool) {
 		if attend {
@@ -205,17 +221,33 @@ func (v *DB) StartChange(ctx context.Context, fn func(*Tx) error, done func(erro
 }
 
 // tryQueueChange runs fn for the first time, and reports whether its change is queued. If not,
-// nothing has changed.
+// nothing has changed. mu is held.
 func (v *DB) tryQueueChange(tx *Tx, fn func(*Tx) error, answered func(error)) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
 	tx.begin = v.advanceClock()
-	if v.readOnly || v.mustWait(tx) || runTxOnce(tx, fn) != nil || !tx.wrote {
+	mayRun := !v.readOnly && !v.mustWait(tx) && v.journal.closed.cargo == nil
+	if !mayRun || runTxOnce(tx, fn) != nil || !tx.wrote {
 		return false
 	}
 	tx.b.answered = answered
 	v.journal.queueAlone(tx.b)
 	return true
+}
+
+// continueCommit runs a commit of file data that has to wait in a new goroutine. The commit blocks
+// its chunk, so it must never wait for a batch with cargo. mu is held.
+func (v *DB) continueCommit(run func() error, done func(error)) {
+	if v.journal.closed.cargo != nil {
+		go done(ErrBatchWaits)
+		return
+	}
+	v.journal.closed.blockers++
+	go func() {
+		err := run()
+		v.mu.Lock()
+		v.journal.closed.blockers--
+		v.mu.Unlock()
+		done(err)
+	}()
 }
 
 // runTx repeats fn until fn has all the rows that it needs and the masters accept its change.
@@ -235,6 +267,9 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 		if err := v.prepareRetry(ctx, tx); err != nil {
 			return err
 		}
+	}
+	if err := v.orderAfterClosedFiles(ctx, tx); err != nil {
+		return err
 	}
 	var guard *interrupt.Guard
 	if tx.writes {
@@ -306,6 +341,10 @@ func (v *DB) waitUntilRunnable(ctx context.Context, tx *Tx) error {
 		switch {
 		case tx.writes && losses.FenceOf(ctx).IsClosed():
 			err = v.runUnlocked(losses.FenceOf(ctx).Reopen)
+		case tx.writes && v.journal.closed.cargo != nil && !tx.mayUseJournal():
+			err = v.journal.awaitCargoAndGoFirst(ctx)
+		case tx.writes && v.journal.takesNoChange():
+			err = v.journal.awaitCargo(ctx)
 		case !v.mustWait(tx):
 			return nil
 		default:

@@ -71,6 +71,34 @@
 // Waiting for room is a fetch like any other. A rename across a border bypasses the journal
 // (tx_crossing.go).
 //
+// # Closed files
+//
+// No change overtakes the bytes of a file that was closed before it (journal_closed.go). The next
+// batch usually carries these files: it keeps room for their extents, and leaves with them in one
+// command (journal_cargo.go). Its files are its cargo. A file that needs a request or many extents
+// is not carried; the change then waits for the file's own commit.
+//
+// A batch with cargo collects changes for up to 400 ms. Once it is due, it takes no further file,
+// so a change after a further close waits. Commits of bytes never overtake a batch. They become
+// offers, and the batch leaves when the offers have all pending bytes of its cargo. The last offer
+// brings its chunk along. Each earlier one commits its chunk alone, and so frees the chunk for the
+// next bytes. The extents of other files follow the batch. All changes wait while it is in flight.
+//
+//	failure                                  result
+//	the masters refuse the batch's chunk     the batch is unsent again, and the chunk commits alone
+//	they have erased an offered chunk        likewise; the bytes go into another chunk
+//	they refuse the batch for anything else  the changes leave alone, and each commit follows
+//	the cluster has no room for bytes        the changes leave alone, so that rm frees space
+//	a carried file is removed                it holds nothing back, as the batch has the removal
+//	the chunkservers take no bytes           changes wait; after 10 s, a recall sends them alone
+//	a program writes to a carried file       the write waits for the batch, unless it fits
+//	the session ends                         the changes and the bytes are lost together
+//	the process ends                         the next one sends the changes, and then the bytes
+//
+// A batch with cargo waits only for chunkservers and for commits of chunks alone, which no lease
+// can block. No other commit may block a chunk meanwhile, so no cargo begins while a commit of
+// bytes waits for rows (closedWork.blockers).
+//
 // # At a distance
 //
 // If the leader is far, the mount lists directories ahead of a program that walks a tree

@@ -89,6 +89,12 @@ func (f *fetcher) fetchInodes(ctx context.Context, inos ...lcfs.Ino) error {
 func (f *fetcher) readWhenIdle(ctx context.Context, ino lcfs.Ino, read func(*Node) error) error {
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
+	// A cargo may wait for long, and other operations must be able to use the inode meanwhile.
+	if n := f.cache.nodes[ino]; n != nil && n.batch != nil && n.batch == f.journal.next {
+		if err := f.journal.awaitCargoAndGoFirst(ctx); err != nil {
+			return err
+		}
+	}
 	n := f.cache.nodes[ino]
 	if n == nil || n.gone {
 		return nil // the operation finds out when it starts again

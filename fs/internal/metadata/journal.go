@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"lcfs/fs/internal/interrupt"
 	"lcfs/fs/internal/losses"
@@ -31,6 +32,7 @@ type journal struct {
 	sent     int                 // number of inodes that the batches in flight touch
 	lost     lostBatches
 	order    batchOrder
+	closed   closedWork
 	// the masters had little or no space for the last batch that adds rows: changes bypass the
 	// journal, so that callers get the error, and no deletion is undone with a refused change
 	full bool
@@ -45,6 +47,11 @@ func (j *journal) mustDelayChanges() bool {
 	return len(j.inFlight) >= j.cache.maxInFlight || j.sent >= j.cache.maxSent || j.order.losing
 }
 
+// takesChanges reports whether changes under write leases may collect in a batch.
+func (j *journal) takesChanges() bool {
+	return len(j.cache.leases.held) > 0 && !j.full && !j.master.IsRoomScarce()
+}
+
 // sendBatch passes a batch to the session. by is Master.Submit or Master.Queue.
 func (j *journal) sendBatch(b *batch, by func(func(lcfs.SessionID, uint64) *wire.Command, func(*wire.Result, error))) {
 	j.trackInFlight(b)
@@ -56,7 +63,9 @@ func (j *journal) sendBatch(b *batch, by func(func(lcfs.SessionID, uint64) *wire
 		j.recordCommand(b, seq, cmd)
 		return cmd
 	}, func(r *wire.Result, err error) { j.handleAnswer(b, r, err) })
-	b.dropChangeRecords()
+	if b.undo == nil {
+		b.dropChangeRecords()
+	}
 }
 
 // trackInFlight counts a batch as in flight.
@@ -82,6 +91,10 @@ func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 	defer j.cache.mu.Unlock()
 	delete(j.inFlight, b)
 	j.sent -= len(b.touched)
+	if b.undo != nil && j.concludeCargo(b, err) {
+		return
+	}
+	defer j.advanceCargo()
 	if err == nil && len(r.GetFreed()) > 0 {
 		err = j.dropFreedInodes(b, r)
 	}
@@ -191,8 +204,14 @@ func (j *journal) queueAlone(b *batch) {
 	j.sendBatch(b, j.master.Queue)
 }
 
-// sendNextBatch sends the batch that is collecting changes.
+// sendNextBatch sends the batch that is collecting changes. A batch with cargo leaves as soon as it
+// has its extents.
 func (j *journal) sendNextBatch() {
+	if c := j.closed.cargo; c != nil {
+		c.isDue = true
+		j.advanceCargo()
+		return
+	}
 	if b := j.next; b != nil && !b.isEmpty() {
 		j.next = nil
 		j.sendBatch(b, j.master.Submit)
@@ -221,7 +240,14 @@ func (j *journal) run(ctx context.Context) error {
 			return nil
 		}
 		j.cache.mu.Lock()
-		j.sendNextBatch()
+		if c := j.closed.cargo; c != nil && time.Since(c.began) < cargoAge {
+			j.advanceCargo()
+		} else {
+			j.sendNextBatch()
+		}
+		if j.closed.cargo != nil {
+			wait.Wake(j.wake)
+		}
 		j.cache.mu.Unlock()
 	}
 }
@@ -238,7 +264,11 @@ func (j *journal) awaitBatch(ctx context.Context, b *batch) error {
 // flush returns its error. mu is not held while waiting.
 func (j *journal) flush(ctx context.Context) (refused error) {
 	j.sendNextBatch()
-	for _, b := range slices.Collect(maps.Keys(j.inFlight)) {
+	pending := slices.Collect(maps.Keys(j.inFlight))
+	if j.closed.cargo != nil && j.next != nil {
+		pending = append(pending, j.next)
+	}
+	for _, b := range pending {
 		if err := j.cache.runUnlocked(func() error { return awaitChannel(ctx, b.done) }); err != nil {
 			return err
 		}
@@ -251,6 +281,7 @@ func (j *journal) flush(ctx context.Context) (refused error) {
 
 // reset gives up all pending changes at the end of a session.
 func (j *journal) reset(cause error) {
+	j.endCargo(leftBehind)
 	for b := range j.inFlight {
 		j.lost.add(b, lcfs.Fenced)
 	}
@@ -261,6 +292,17 @@ func (j *journal) reset(cause error) {
 	if j.next != nil {
 		j.recordLosses(j.next, cause)
 		j.next.dropChangeRecords()
+		j.wakeWaiters(j.next, lcfs.E("commit", lcfs.Fenced, cause))
 	}
 	j.next, j.order.last = nil, nil
+}
+
+// wakeWaiters ends an unsent batch. Operations may wait for it if it had cargo.
+func (j *journal) wakeWaiters(b *batch, err error) {
+	for _, n := range b.touched {
+		n.batch = nil
+	}
+	j.reportDeferredCloses(b)
+	b.err = err
+	close(b.done)
 }

@@ -46,6 +46,9 @@ type batch struct {
 	windows int // number of window records
 	size    int // at least the bytes of the rows in names, extents and xattrs
 
+	reservedRows, reservedBytes int        // for the extents of the cargo
+	undo                        *cargoUndo // not nil while the batch is in flight with these extents
+
 	crossing []*Node    // see Cross
 	versions []Version  // of the files in the command
 	copied   []lcfs.Ino // the files that have got extents of other files
@@ -147,18 +150,18 @@ func (b *batch) putExtentChange(ino lcfs.Ino, e *meta.Extent, add bool) {
 	b.extents[k] = c
 }
 
-// isEmpty is for a batch of the journal, which never has chunks; see Tx.AddChunks.
+// isEmpty is for a batch of the journal, which has no chunks without inodes.
 func (b *batch) isEmpty() bool { return len(b.touched) == 0 }
 
 func (b *batch) isFull() bool { return b.maxRowCount() > batchRows || b.maxCommandBytes() > batchBytes }
 
 // maxRowCount and maxCommandBytes return upper bounds for the command of a batch of the journal.
 func (b *batch) maxRowCount() int {
-	return len(b.touched) + 2*len(b.names) + 2*len(b.extents) + b.windows + len(b.xattrs)
+	return len(b.touched) + 2*len(b.names) + 2*len(b.extents) + b.windows + len(b.xattrs) + b.reservedRows
 }
 
 func (b *batch) maxCommandBytes() int {
-	return emptyBytes + inodeBytes*len(b.touched) + windowBytes*b.windows + b.size
+	return emptyBytes + inodeBytes*len(b.touched) + windowBytes*b.windows + b.size + b.reservedBytes
 }
 
 // buildCommit builds the Commit, with new versions and authenticators for all inodes that the batch

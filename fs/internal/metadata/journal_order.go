@@ -38,6 +38,7 @@ func (o *batchOrder) appendBatch(b *batch, seq uint64) (after uint64) {
 func (j *journal) propagateRefusal(b *batch, err error) error {
 	o := &j.order
 	if err != nil {
+		j.endCargo(leftBehind)
 		j.sendNextBatch() // the unsent changes share the fate of the batches in flight
 	}
 	switch {

@@ -20,6 +20,8 @@ type Tx struct {
 	// promise that the Tx fulfils.
 	bytes, unseen bool
 	keeps         *Promise
+	drops         lcfs.Ino // see ChangeAndDropBytes
+	loadsCargo    bool     // the Tx adds the extents of carried files to their batch
 
 	begin      uint64 // the moment at which the operation began, or began again
 	strict     bool   // records read before begin are not trusted, unless a lease covers them
@@ -53,7 +55,7 @@ func (tx *Tx) beginAttempt() {
 		return
 	}
 	defer func() { v.journal.draft.begin(tx.journaled && v.journal.shared != nil) }()
-	if len(v.leases.held) > 0 && !tx.alone && !tx.unleased && !v.journal.full && !v.master.IsRoomScarce() {
+	if tx.mayUseJournal() || v.journal.closed.cargo != nil { // no other Tx gets here beside a cargo
 		if v.journal.next == nil {
 			v.journal.next = newBatch()
 		}
@@ -63,6 +65,8 @@ func (tx *Tx) beginAttempt() {
 	v.journal.sendNextBatch() // the records in the journal's batch must not include this change
 	tx.b = newBatch()
 }
+
+func (tx *Tx) mayUseJournal() bool { return !tx.alone && !tx.unleased && tx.v.journal.takesChanges() }
 
 // runTxOnce runs fn once.
 func runTxOnce(tx *Tx, fn func(*Tx) error) error {
@@ -122,7 +126,7 @@ func (tx *Tx) KernelTrust() time.Duration {
 // inode without a name and without a handle does not exist: the masters may free it at any moment.
 func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 	n := tx.v.nodes[ino]
-	if ch := tx.v.changeToAwait(n); ch != nil {
+	if ch := tx.v.changeToAwait(n); ch != nil && !tx.loadsCargo {
 		return nil, tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, ch) })
 	}
 	if p := tx.v.promises.promiseToAwait(tx, ino, n); p != nil {

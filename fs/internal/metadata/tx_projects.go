@@ -111,11 +111,13 @@ func (tx *Tx) CheckBorder(a, b *Node) error {
 	})
 }
 
-// SendJournal submits the changes that the journal has collected, and does not wait.
-func (v *DB) SendJournal() {
+// SendJournal submits the changes that the journal has collected. It waits only if they wait for
+// the bytes of closed files.
+func (v *DB) SendJournal(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.journal.sendNextBatch()
+	return v.journal.awaitCargo(ctx)
 }
 
 // Rooms returns Config.Rooms.

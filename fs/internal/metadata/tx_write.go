@@ -221,8 +221,14 @@ func (tx *Tx) AddChunks(chunks []meta.ChunkCommit) {
 	if !tx.chunksDone && len(chunks) > 0 {
 		tx.wrote = true
 		tx.b.chunks = chunks
-		for i := range chunks {
-			tx.b.size += chunkCost + len(chunks[i].Redo)
-		}
+		tx.b.size += sumChunkBytes(chunks)
 	}
+}
+
+// sumChunkBytes returns at least the bytes that the new lengths of chunks add to a command.
+func sumChunkBytes(chunks []meta.ChunkCommit) (sum int) {
+	for i := range chunks {
+		sum += chunkCost + len(chunks[i].Redo)
+	}
+	return sum
 }

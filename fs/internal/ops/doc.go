@@ -23,7 +23,9 @@
 // While a file has uncommitted data, its size and mtime come from filedata (Pending). The record
 // gets them in the commit that brings the data, so no size is ever committed without its bytes. If
 // other mounts could read the file meanwhile, its mtime is the time of the commit (WriteTimes).
-// The bytes of a truncated file leave when a writer closes the file (file_truncated.go).
+// The bytes of a truncated file leave when a writer closes the file (file_truncated.go). No change
+// overtakes the bytes of a closed or renamed file; see package metadata, and extent_commit.go. An
+// unlock commits all files that the next holder could not recall (lock_commit.go).
 //
 // In a project, an operation claims room before it grows anything (project_quota.go, package
 // quota), and spends the cost of the metadata that it adds (project_allowance.go). There, fallocate

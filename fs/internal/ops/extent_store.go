@@ -85,7 +85,11 @@ func (s ExtentStore) Session() uint64 { return s.Names.Session() }
 func (s ExtentStore) Commit(ctx context.Context, updates []filedata.FileUpdate, chunks []meta.ChunkCommit) error {
 	done := make(chan error, 1)
 	s.Start(ctx, updates, chunks, func(err error) { done <- err })(false)
-	return <-done
+	err := <-done
+	if deferred, ok := err.(chunkio.Deferred); ok {
+		return <-deferred.Result
+	}
+	return err
 }
 
 // Start is like Commit, but does not wait; see chunkio.Starter. It needs more than one command only
@@ -95,27 +99,8 @@ func (s ExtentStore) Start(ctx context.Context, updates []filedata.FileUpdate, c
 	if len(updates) > 0 && !slices.ContainsFunc(updates, func(c filedata.FileUpdate) bool { return c.Instead == nil }) {
 		ctx = metadata.ForUpkeep(ctx)
 	}
-	var rest []filedata.FileUpdate
-	return s.Names.StartChange(ctx, func(tx *metadata.Tx) error {
-		plan, left, err := s.planChanges(tx, updates)
-		if err != nil {
-			return err
-		}
-		rest = left
-		tx.AddChunks(chunks)
-		for _, p := range plan {
-			if err := s.applyChange(tx, p); err != nil {
-				return err
-			}
-		}
-		return nil
-	}, func(err error) {
-		if err != nil || len(rest) == 0 {
-			done(err)
-		} else {
-			go func() { s.Start(ctx, rest, nil, done)(false) }()
-		}
-	})
+	c := &extentCommit{store: s, ctx: ctx, updates: updates, left: updates, chunks: chunks, done: done}
+	return c.start()
 }
 
 // fileChange is the change that one command makes to one file.

@@ -103,9 +103,17 @@ func (o *openFiles) Mapped(ctx context.Context, ino lcfs.Ino) {
 	}
 }
 
-// Release closes a file that Open, CreateFile or Tmpfile has opened. If the file was truncated,
-// its new bytes begin to leave.
+// MayAwaitClose reports whether a change may have to wait for a file that is being closed.
+func MayAwaitClose(v *Volume) bool { return v.data.HasPendingBytes() }
+
+// NoteClose tells the volume early that a writer has closed a file, if the Release may have to
+// wait.
+func NoteClose(v *Volume, ino lcfs.Ino) { v.data.NoteClose(ino) }
+
+// Release closes a file that Open, CreateFile or Tmpfile has opened. No later change overtakes its
+// bytes. If the file was truncated, they begin to leave at once.
 func (o *openFiles) Release(ino lcfs.Ino) {
+	o.data.NoteClose(ino)
 	if o.truncated.has(ino) {
 		o.data.FlushSoon(ino)
 	}

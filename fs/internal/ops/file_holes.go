@@ -33,6 +33,10 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 		return err
 	}
 	before, _, _ := v.data.PendingAttrs(ino) // the size that programs have seen
+	var emptied lcfs.Ino
+	if size == 0 {
+		emptied = ino
+	}
 	for done := false; !done; {
 		first := size        // the new size must not be committed before the bytes below it
 		if !v.db.Owns(ino) { // the masters may refuse the cut, so it must find no dirty bytes to drop
@@ -42,7 +46,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 		if err != nil && !v.mayChangeDespite(ino, err) {
 			return err
 		}
-		err = v.db.Change(ctx, func(tx *metadata.Tx) error {
+		err = v.db.ChangeAndDropBytes(ctx, emptied, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(ino)
 			if err != nil {
 				return err

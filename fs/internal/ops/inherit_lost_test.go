@@ -100,6 +100,11 @@ func testSalvageInherited(t *testing.T, built bool, end func(*process, *testing.
 		m.write(t, old[name], 0, "0123456789")
 	}
 	p.cutOff(t)
+	// The files do not count as closed, or later changes would wait for the masters.
+	write := func(ino lcfs.Ino, off int64, text string) {
+		must(t, m.Write(bg, m.openFile(t, ino), off, []byte(text)))
+		ops.ReleaseReader(m.Volume, ino)
+	}
 	step := func(_ any, err error) {
 		if must(t, err); built {
 			p.buildCommand()
@@ -107,21 +112,21 @@ func testSalvageInherited(t *testing.T, built bool, end func(*process, *testing.
 	}
 	sub := m.create(t, dir, "sub", meta.TypeDir|0o750)
 	made := m.create(t, sub, "first name", meta.TypeFile|0o604)
-	m.write(t, made, 0, "new text")
 	step(m.Symlink(bg, sub, "link", "new", ops.Caller{UID: 7}))
 	step(nil, m.Rename(bg, sub, "first name", sub, "new", 0))
-	m.write(t, old["edited"], 3, "xyz")
+	write(made, 0, "new text")
+	write(old["edited"], 3, "xyz")
 	step(m.SetAttr(bg, old["rewritten"], ops.Change{Size: new(int64(0))}))
-	m.write(t, old["rewritten"], 2, "ab")
+	write(old["rewritten"], 2, "ab")
 	step(m.SetAttr(bg, old["cut"], ops.Change{Size: new(int64(4))}))
-	m.write(t, old["cut"], 6, "c")
+	write(old["cut"], 6, "c")
 	step(nil, m.Allocate(bg, old["punched"], ops.AllocatePunchHole|ops.AllocateKeepSize, lcfs.Range{Off: 2, Len: 2}))
-	m.write(t, old["punched"], 0, "p")
+	write(old["punched"], 0, "p")
 	from := ops.Source{Ino: old["moved"], FID: m.attr(t, old["moved"]).FID}
 	step(m.Copy(bg, from, 5, m.openFile(t, old["copied over"]), 0, 5))
 	step(m.Copy(bg, from, 0, m.openFile(t, m.create(t, dir, "copy", meta.TypeFile|0o644)), 0, 10))
 	step(nil, m.Rename(bg, dir, "moved", sub, "there", 0))
-	m.write(t, old["removed"], 0, "unwanted")
+	write(old["removed"], 0, "unwanted")
 	step(nil, m.Unlink(bg, dir, "removed"))
 
 	p = p.replaceOffline(t, w).replaceOffline(t, w)

@@ -66,7 +66,9 @@ type lockRequest struct {
 }
 
 func newHeldLocks(m Locker, files *openFiles) *heldLocks {
-	return &heldLocks{master: m, files: files, table: newLockTable(), asked: map[holding][]*lockRequest{},
+	table := newLockTable()
+	table.countWrites = files.data.CountWrites
+	return &heldLocks{master: m, files: files, table: table, asked: map[holding][]*lockRequest{},
 		lost: newLostLocks(), waits: shares.NewPool(locks.MaxWaits),
 		uses: map[locks.File]*lockUse{}, leases: shares.NewPool(maxLeases), unlocking: map[locks.File]int{}}
 }
@@ -98,6 +100,9 @@ func (h *heldLocks) lockAndStat(ctx context.Context, l locks.Lock, wait bool) (A
 		return Attr{}, err
 	}
 	isFirst := !h.hasAnyLock(l)
+	if err := h.commitBeforeDowngrade(ctx, l); err != nil {
+		return Attr{}, err
+	}
 	err := h.requestLock(ctx, l, wait)
 	mayBeFreeSoon := !wait && len(dropping) > 0 && lcfs.KindOf(err) == lcfs.Locked
 	if mayBeFreeSoon && awaitSteps(ctx, dropping) == nil {
@@ -244,10 +249,7 @@ func (h *heldLocks) Unlock(ctx context.Context, l locks.Lock) error {
 	ctx, endShield := interrupt.Shield(ctx)
 	defer endShield()
 	_ = awaitSteps(ctx, h.undecided.listAll()) // the release takes effect even if ctx has ended
-	err := h.files.commitUnlessDeferred(ctx, l.Ino)
-	if waitsForRoom(err) {
-		err = nil
-	}
+	err := h.commitWritesUnder(ctx, l)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	leased := h.mayDecideLocally(ctx, &l, false)

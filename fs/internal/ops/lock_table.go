@@ -45,6 +45,8 @@ type lockTable struct {
 	held    int               // number of locks at the last compact
 	pool    *shares.Pool      // has the locks, and mostGrowth for each request without an answer
 	charges map[holding]charge
+
+	countWrites func() uint64 // nil: charge.writesBefore stays 0
 }
 
 // holding names the locks of one owner on one file.
@@ -59,6 +61,8 @@ func fileAndOwnerOf(l *locks.Lock) holding { return holding{l.File(), l.ID} }
 type charge struct {
 	party shares.Party
 	locks int64
+	// filedata.Data.CountWrites when the owner took its first lock; 0 if a takeover came since
+	writesBefore uint64
 }
 
 func newLockTable() lockTable {
@@ -76,7 +80,7 @@ func (t *lockTable) findPayer(l *locks.Lock, who shares.Party) shares.Party {
 // updateCharge makes the pool count the locks that the owner of l has now. It returns the payer.
 func (t *lockTable) updateCharge(l *locks.Lock, who shares.Party) shares.Party {
 	key := fileAndOwnerOf(l)
-	now := charge{t.findPayer(l, who), int64(t.Count(*l))}
+	now := charge{t.findPayer(l, who), int64(t.Count(*l)), t.charges[key].writesBefore}
 	if t.pool.Add(now.party, now.locks-t.charges[key].locks); now.locks == 0 {
 		delete(t.charges, key)
 	} else {
@@ -148,7 +152,14 @@ func (t *lockTable) clear() {
 }
 
 func (t *lockTable) noteChange(l locks.Lock, flags uint64, who shares.Party) {
-	if who = t.updateCharge(&l, who); t.shared == nil {
+	key := fileAndOwnerOf(&l)
+	_, hadLock := t.charges[key]
+	who = t.updateCharge(&l, who)
+	if c, hasLock := t.charges[key]; hasLock && !hadLock && t.countWrites != nil {
+		c.writesBefore = t.countWrites()
+		t.charges[key] = c
+	}
+	if t.shared == nil {
 		return
 	}
 	if t.appendRecord(l, flags, who); len(t.records) > 2*t.held+spareLocks {

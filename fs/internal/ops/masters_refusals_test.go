@@ -84,7 +84,7 @@ func TestRefusalKeepsOrder(t *testing.T) {
 		must(t, m.names.Flush(bg))
 		refuseNext(w, m, lcfs.Quota)
 		for _, dir := range dirs {
-			m.names.SendJournal()
+			_ = m.names.SendJournal(t.Context()) // no file is written, so it does not wait
 			m.create(t, dir.Ino, "lost", meta.TypeDir)
 		}
 		m.conn.Resume()

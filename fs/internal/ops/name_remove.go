@@ -38,7 +38,7 @@ func (v *Volume) removeName(ctx context.Context, op string, parent lcfs.Ino, nam
 		return nil
 	}
 	var gone lcfs.Ino
-	err := v.db.Change(ctx, func(tx *metadata.Tx) error {
+	err := v.db.ChangeAndDropBytes(ctx, v.findDoomedFile(ctx, parent, name), func(tx *metadata.Tx) error {
 		dir, n, err := resolveExisting(tx, op, parent, name)
 		if err != nil {
 			return err
@@ -61,6 +61,22 @@ func (v *Volume) removeName(ctx context.Context, op string, parent lcfs.Ino, nam
 		v.data.Forget(gone)
 	}
 	return err
+}
+
+// findDoomedFile returns the inode that has no name but this one, if it may have uncommitted bytes.
+// Otherwise it returns 0.
+func (v *Volume) findDoomedFile(ctx context.Context, parent lcfs.Ino, name string) (ino lcfs.Ino) {
+	if !v.data.HasPendingBytes() {
+		return 0
+	}
+	_ = v.db.Peek(ctx, func(tx *metadata.Tx) error { // the removal gets the same error
+		_, n, err := tx.Resolve(parent, name)
+		if err == nil && n != nil && n.Rec.Nlink == 1 {
+			ino = n.Rec.Ino
+		}
+		return err
+	})
+	return ino
 }
 
 // inoIfUnused returns the number of an inode that has neither name nor handle, else 0.

@@ -53,12 +53,12 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 	if _, ok := inheritedChange(ctx); ok {
 		return nil
 	}
-	if err := v.flushBeforeRename(ctx, from, name, to, newName); err != nil {
+	r := &renaming{from: from, name: name, to: to, newName: newName, flags: flags}
+	if err := v.flushBeforeRename(ctx, r); err != nil {
 		return err
 	}
 	var replaced lcfs.Ino
 	var project lcfs.ProjectID
-	r := &renaming{from: from, name: name, to: to, newName: newName, flags: flags}
 	change := func(tx *metadata.Tx) error {
 		replaced = 0
 		n, old, err := r.move(tx)
@@ -214,24 +214,41 @@ func (r *renaming) takeOverOldName(tx *metadata.Tx, dir, dst, old *metadata.Node
 
 // flushBeforeRename commits the data of a file that is about to replace another file. Programs
 // write a new file and rename it over the old one, and no crash may leave an empty file under that
-// name.
-func (v *Volume) flushBeforeRename(ctx context.Context, from lcfs.Ino, name string, to lcfs.Ino, newName string) error {
-	var dirty lcfs.Ino
+// name. Any other file that gets a new name is treated as if it were closed.
+func (v *Volume) flushBeforeRename(ctx context.Context, r *renaming) error {
+	var replacing, moving lcfs.Ino
 	err := v.db.Peek(ctx, func(tx *metadata.Tx) error {
-		_, n, err := tx.Resolve(from, name)
-		if err != nil || n == nil || !n.Rec.IsFile() {
+		replacing, moving = 0, 0
+		_, n, err := tx.Resolve(r.from, r.name)
+		if err != nil || n == nil {
 			return err
 		}
-		_, old, err := tx.Resolve(to, newName)
-		if err == nil && old != nil && old != n {
-			dirty = n.Rec.Ino
+		if !n.Rec.IsFile() && r.flags != RenameExchange {
+			return nil
+		}
+		_, old, err := tx.Resolve(r.to, r.newName)
+		switch {
+		case err != nil || old == n:
+		case old == nil:
+			moving = n.Rec.Ino
+		case r.flags == RenameExchange:
+			replacing, moving = n.Rec.Ino, old.Rec.Ino
+		default:
+			replacing = n.Rec.Ino
 		}
 		return err
 	})
-	if err != nil || dirty == 0 {
+	if err == nil && replacing != 0 {
+		err = v.makeContentDurable(ctx, replacing)
+	}
+	if err != nil || moving == 0 {
 		return err
 	}
-	return v.makeContentDurable(ctx, dirty)
+	v.data.NoteClose(moving)
+	if err := v.commitUnlessDeferred(ctx, moving); lcfs.KindOf(err) == lcfs.Interrupted {
+		return err
+	}
+	return nil // the file's programs learn of bytes that are lost or wait for room
 }
 
 func checkRename(tx *metadata.Tx, src, n, dst, old *metadata.Node, flags uint32) error {

@@ -58,6 +58,7 @@ func New(n *metadata.DB, d *filedata.Data, m Master, written *WriteTimes, fragme
 	space.written.Store(true)
 	files := &openFiles{inodes: in, db: n, data: d, losses: lost, space: space, rules: newRuleFinder(n)}
 	held := newHeldLocks(m, files)
+	n.JoinClosedFiles(d)
 	n.WatchVersions(func(v metadata.Version, own bool) {
 		d.NoteVersion(v.Ino, filedata.Version{V: v.V, Mtime: v.Mtime, Ctime: v.Ctime, Layout: v.Layout}, own)
 	})

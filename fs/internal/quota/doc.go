@@ -31,6 +31,6 @@
 //
 // Run returns and tops up room, each with at most one goroutine for a project. Rooms.mu guards all
 // fields, is taken after the lock of package metadata, and is never held over a call. room.turn
-// admits one request at a time. Its holder waits only for the masters, and no flush waits for room.
-// So mounts cannot block one another for good.
+// admits one request at a time. Its holder waits only for servers, and no flush waits for room. So
+// mounts cannot block one another for good.
 package quota

@@ -63,7 +63,9 @@ func (rs *Rooms) sendReservation(ctx context.Context, r *room, q request) (Claim
 	rs.mu.Unlock()
 	pending.Bytes += rs.uncommittedBytes(r)
 	settled := rs.settledCosts(r)
-	rs.sendJournal()
+	if err := rs.sendJournal(ctx); err != nil {
+		return Claim{}, false, err
+	}
 	keep := pending.Add(spare)
 	need := keep.Add(q.need)
 	want := need.Max(pending.Add(q.need).Add(step))

@@ -46,7 +46,7 @@ type Data interface {
 type Rooms struct {
 	master      Master
 	data        Data
-	sendJournal func()
+	sendJournal func(context.Context) error
 	due         chan struct{} // wakes Run
 
 	mu      sync.Mutex
@@ -91,7 +91,9 @@ func New(m Master) *Rooms {
 }
 
 // Connect connects the parts that hold pending growth. sendJournal submits the journal's changes.
-func (rs *Rooms) Connect(data Data, sendJournal func()) { rs.data, rs.sendJournal = data, sendJournal }
+func (rs *Rooms) Connect(data Data, sendJournal func(context.Context) error) {
+	rs.data, rs.sendJournal = data, sendJournal
+}
 
 // Inherit says that the dirty data of the previous process is there.
 func (rs *Rooms) Inherit() {

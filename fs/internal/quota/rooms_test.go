@@ -32,7 +32,7 @@ type world struct {
 func newWorld(t *testing.T, quota int64) *world {
 	w := &world{t: t, began: time.Now(), quota: quota}
 	w.rooms = New(w)
-	w.rooms.Connect(w, func() {})
+	w.rooms.Connect(w, func(context.Context) error { return nil })
 	go w.rooms.Run(t.Context())
 	return w
 }

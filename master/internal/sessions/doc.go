@@ -159,10 +159,15 @@
 // write lease is committed while the file is open, so only read leases can block it (invariant 3).
 // Their holders return those at once, whatever else they wait for.
 //
-// A firm turn can block such data, too. But a queued turn waits for no lease, and a running turn
-// ends by the leader's clock, whatever its mount waits for. That clock also ends the one cycle that
-// remains: the operation in the turn needs a further directory, whose holder's flush needs the
-// turn.
+// The changes may wait for the bytes of files that were closed before them, in any directory. A
+// batch carries only files under the mount's write leases. It waits for chunkservers, and for
+// commits of chunks that name no inode, so no lease can block it. If the chunkservers take no bytes
+// for 10 s, a recall sends the changes alone.
+//
+// A firm turn can block the data of a file without a write lease, too. But a queued turn waits for
+// no lease, and a running turn ends by the leader's clock, whatever its mount waits for. That clock
+// also ends the one cycle that remains: the operation in the turn needs a further directory, whose
+// holder's flush needs the turn.
 //
 // # Cost
 //

@@ -11,7 +11,8 @@ import (
 // model is what may be in one program's directory after its mount has died, by what
 // docs/reference/semantics.md promises: the changes of names up to some moment, in their order,
 // with everything before the last fsync among them; and in each file the bytes that were synced, or
-// written since. For one goroutine.
+// written since. A file has all bytes that were closed before the last of these changes. For one
+// goroutine.
 type model struct {
 	dir  string           // the program's own
 	base map[string]*file // what was there at first; a directory is a nil file
@@ -39,6 +40,8 @@ type file struct {
 type write struct {
 	off  int
 	data []byte
+	// once ops[:closed] are durable the write is, as its file was closed; 0: the file was not
+	closed int
 }
 
 func newModel(dir string, found map[string][]byte) *model {
@@ -83,6 +86,25 @@ func (m *model) noteSync(f *file) {
 			*other = file{synced: other.content()}
 		}
 	}
+}
+
+// noteClose notes that a file was closed without an error.
+func (m *model) noteClose(f *file) {
+	for i := range f.writes {
+		if w := &f.writes[i]; w.closed == 0 {
+			w.closed = len(m.ops) + 1
+		}
+	}
+}
+
+// withClosedWrites returns f with the writes counted as synced that ops[:durable] must follow.
+func (f *file) withClosedWrites(durable int) *file {
+	sure := 0
+	for sure < len(f.writes) && f.writes[sure].closed > 0 && f.writes[sure].closed <= durable {
+		sure++
+	}
+	closed := file{synced: f.synced, writes: f.writes[:sure]}
+	return &file{synced: closed.content(), writes: f.writes[sure:], whole: f.whole}
 }
 
 func (f *file) content() []byte {
@@ -131,6 +153,9 @@ func (m *model) compare(found map[string][]byte, names map[string]*file, durable
 			return fmt.Errorf("%s is missing, or no longer what it was", name)
 		}
 		if f != nil {
+			if !m.late { // a mount that has lost bytes goes on without them
+				f = f.withClosedWrites(durable)
+			}
 			if err := f.check(got, f.whole > 0 && f.whole <= durable); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}

@@ -220,7 +220,7 @@ func (p *Program) create(name string, size int) error {
 }
 
 func (p *Program) copy(c Copier, from, to string) error {
-	p.notePendingOp(op{to: to, file: &file{writes: []write{{0, p.now[from].content()}}}})
+	p.notePendingOp(op{to: to, file: &file{writes: []write{{data: p.now[from].content()}}}})
 	return c.Copy(from, to)
 }
 
@@ -238,14 +238,17 @@ func (p *Program) write(name string, off, size int) error {
 		} else {
 			_, _ = p.random.Read(data) // never fails
 		}
-		model.writes = append(model.writes, write{off, data})
+		model.writes = append(model.writes, write{off: off, data: data})
 		_, err = f.WriteAt(data, int64(off))
 		off += len(data)
 	}
 	if err == nil && p.rnd.IntN(4) > 0 {
 		err = p.sync(name, f)
 	}
-	return errors.Join(err, f.Close())
+	if err = errors.Join(err, f.Close()); err == nil {
+		p.noteClose(model)
+	}
+	return err
 }
 
 // checkContent compares a file with what was written.

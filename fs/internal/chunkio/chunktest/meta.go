@@ -83,7 +83,7 @@ func (c *Cluster) growChunk(cc *meta.ChunkCommit) {
 		}
 		return nil
 	})
-	if refused != nil || cc.Old != row.Length {
+	if refused != nil {
 		c.Broken("chunk %d has %d bytes, and grows from %d to %d: %v", cc.Chunk, row.Length, cc.Old, cc.Length, refused)
 		return
 	}
