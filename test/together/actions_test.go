@@ -36,6 +36,7 @@ var actions = []action{
 	{"clear the disk cache", 1, false, (*rig).clearCache},
 	{"change a prefetched tree", 3, false, inAnyVolume((*rig).changePrefetchedTree)},
 	{"share a directory and a log", 3, false, inAnyVolume((*rig).shareDirectory)},
+	{"hand bytes off by a lock and a rename", 2, false, inAnyVolume((*rig).handOffBytes)},
 
 	{"store an archive", 2, false, inAnyVolume((*rig).storeArchive)},
 	{"stream a large file", 1, false, inAnyVolume((*rig).streamLargeFile)},
