@@ -164,12 +164,12 @@ func TestUnsentChangesOutliveVolume(t *testing.T) {
 	withLaptop(t, before, func(l *laptop) {
 		large := strings.Repeat("a large secret ", 100_000)
 		l.setCut(true)
-		l.save(map[string]string{"work/rewritten": "today's secret", "work/shortened": "keep this",
-			"work/new dir/secret-name": large})
+		l.save(map[string]string{"work/rewritten": "today's secret", "work/shortened": "keep this"})
 		f, err := l.root.OpenFile("work/patched", os.O_WRONLY, 0)
 		must(l, err)
 		_, err = f.WriteAt([]byte("xx"), 4)
 		must(l, errors.Join(err, f.Close(), l.root.Rename("work/moved", "work/there"), l.root.Remove("work/removed")))
+		l.save(map[string]string{"work/new dir/secret-name": large}) // last: it takes time, and changes then wait
 		l.shutDownOffline(`"work/new dir/secret-name"`, "work/patched", "work/removed", "work/rewritten",
 			"work/shortened", "work/there")
 

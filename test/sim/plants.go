@@ -15,6 +15,8 @@ var elsewhere = map[string][2]string{
 	"the index is believed whatever became of a file": {"chunkserver/internal/store", "TestIndexDecidesNothing"},
 	"what a server says of an earlier replica counts": {"master/internal/state", "TestScripts"},
 	"surplus replicas go without proof of others":     {"master", "TestSurplusIsProven"},
+	// The simulation closes each file before its rename.
+	"a file that replaces another is not written first": {"fs/internal/ops", "TestRenameShowsBytes"},
 	// The simulation has no local volume.
 	"sync log: a flush ends no record":          {"fs", "TestReplayKeepsLaterMtime"},
 	"sync log: an entry during a flush":         {"fs", "TestFsyncDuringFlushMakesNoEntry"},
@@ -261,8 +263,7 @@ var plants = []plant{
 		"func (o *openFiles) FsyncDir(ctx context.Context, f File) error {",
 		"func (o *openFiles) FsyncDir(ctx context.Context, f File) error {\nif PLANTED { return nil }"},
 	{"a file that replaces another is not written first", "fs/internal/ops/name_rename.go",
-		"if err := v.flushBeforeRename(ctx, from, name, to, newName); err != nil {",
-		"if PLANTED {} else if err := v.flushBeforeRename(ctx, from, name, to, newName); err != nil {"},
+		"if err == nil && replacing != 0 {", "if err == nil && replacing != 0 && !PLANTED {"},
 	{"a linked file gets its name before its bytes", "fs/internal/ops/name_link.go",
 		"err := v.data.Flush(v.running, p.Ino)",
 		"var err error; if !PLANTED { err = v.data.Flush(v.running, p.Ino) }"},

@@ -40,7 +40,7 @@ var projectPlants = []plant{
 	{"quota: a request forgets the dirty data", quota + "request.go",
 		"pending.Bytes += rs.uncommittedBytes(r)", "if n := rs.uncommittedBytes(r); !PLANTED { pending.Bytes += n }"},
 	{"quota: a request overtakes the journal", quota + "request.go",
-		"rs.sendJournal()", "if !PLANTED { rs.sendJournal() }"},
+		"if err := rs.sendJournal(ctx);", "if PLANTED {} else if err := rs.sendJournal(ctx);"},
 	{"quota: a busy project counts as full", quota + "request.go",
 		"full := !answer.GetOthers()", "full := PLANTED || !answer.GetOthers()"},
 	{"quota: a mount trusts its room for ever", quota + "claim.go",

@@ -85,7 +85,7 @@
 // next bytes. The extents of other files follow the batch. All changes wait while it is in flight.
 //
 //	failure                                  result
-//	the masters refuse the batch's chunk     the batch is unsent again, and the chunk commits alone
+//	the masters refuse the batch's chunk     the batch is unsent again; the chunk commits alone
 //	they have erased an offered chunk        likewise; the bytes go into another chunk
 //	they refuse the batch for anything else  the changes leave alone, and each commit follows
 //	the cluster has no room for bytes        the changes leave alone, so that rm frees space
@@ -93,7 +93,7 @@
 //	the chunkservers take no bytes           changes wait; after 10 s, a recall sends them alone
 //	a program writes to a carried file       the write waits for the batch, unless it fits
 //	the session ends                         the changes and the bytes are lost together
-//	the process ends                         the next one sends the changes, and then the bytes
+//	the process ends                         the next one sends the changes, then the bytes
 //
 // A batch with cargo waits only for chunkservers and for commits of chunks alone, which no lease
 // can block. No other commit may block a chunk meanwhile, so no cargo begins while a commit of

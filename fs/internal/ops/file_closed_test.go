@@ -393,18 +393,23 @@ func TestClosedFilesAtRandom(t *testing.T) {
 
 // TestRenameShowsBytes renames a file that is still open, without a write lease.
 func TestRenameShowsBytes(t *testing.T) {
-	for name, flags := range map[string]uint32{"new name": 0, "other side of an exchange": ops.RenameExchange} {
+	for name, rename := range map[string]func(*testing.T, *mount) error{
+		"new name": func(_ *testing.T, m *mount) error { return m.Rename(bg, root, "draft", root, "final", 0) },
+		"over a file": func(t *testing.T, m *mount) error {
+			m.create(t, root, "final", meta.TypeFile|0o644)
+			return m.Rename(bg, root, "draft", root, "final", 0)
+		},
+		"other side of an exchange": func(t *testing.T, m *mount) error {
+			m.create(t, root, "final", meta.TypeDir|0o755)
+			return m.Rename(bg, root, "final", root, "draft", ops.RenameExchange)
+		},
+	} {
 		t.Run(name, inVirtualTime(func(t *testing.T) {
 			w := newWorld(t).withData(t)
 			m, other := w.mount(t, false), w.mount(t, false)
 			ino := m.create(t, root, "draft", meta.TypeFile|0o644)
 			must(t, m.Write(bg, m.openFile(t, ino), 0, []byte("result")))
-			if flags == 0 {
-				must(t, m.Rename(bg, root, "draft", root, "final", 0))
-			} else {
-				m.create(t, root, "final", meta.TypeDir|0o755)
-				must(t, m.Rename(bg, root, "final", root, "draft", flags))
-			}
+			must(t, rename(t, m))
 			if a, err := other.Lookup(bg, root, "final"); err != nil || a.Size != 6 {
 				t.Errorf("another mount sees %d bytes: %v", a.Size, err)
 			}

@@ -278,6 +278,9 @@ func (ch *chain) Sync(_ context.Context, upTo uint32, root lcfs.Hash) ([][]byte,
 	if ch.c.Discard {
 		return make([][]byte, len(ch.ch.replicas)), nil
 	}
+	if ch.ch.row.State != uint32(meta.ChunkOpen) {
+		return nil, lcfs.E("sync", lcfs.ChunkClosed, nil)
+	}
 	if !ch.c.Trust && rootOf(ch.ch.data[:upTo]) != root {
 		ch.c.Broken("sync of chunk %d up to %d: wrong root", ch.id, upTo)
 	}
