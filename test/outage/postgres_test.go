@@ -70,11 +70,13 @@ for client in "${clients[@]}"; do wait $client; done
 stop`
 
 // postgresCheck allows EINTR only in a parallel worker, which gets SIGTERM at the timeout. A worker
-// that starts after the timeout also finds the shared memory of its statement gone.
+// that starts after the timeout also finds the shared memory of its statement gone. A backend may
+// find the socket of its client closed; postgresWork has checked that each client has ended well.
 const postgresCheck = `
 start check.log
 ! grep -E 'PANIC|Interrupted|could not|terminated by|reinitializing|not properly shut down' "$LOCAL"/{work,check}.log |
-  grep -vE 'parallel worker: (ERROR|FATAL): .*(Interrupted|dynamic shared)' || fail "the log has these lines"
+  grep -vE 'parallel worker: (ERROR|FATAL): .*(Interrupted|dynamic shared)|could not send data to client' ||
+  fail "the log has these lines"
 grep -q 'received SIGHUP' "$LOCAL/work.log" || fail "the log has no reload"
 ! grep -E 'ERROR|FATAL' "$LOCAL"/*.out | grep -v 'due to statement timeout' || fail "statements have failed"
 echo "timeouts:" $(cd "$LOCAL"; grep -c 'due to statement timeout' *.out)
