@@ -300,6 +300,26 @@ func TestNamesWaitForChunkservers(t *testing.T) {
 	}
 }
 
+// TestIdleMountLearnsOfFullDisks has other programs fill the disks. Bytes that wait for room hold no
+// marker back, so close must fail.
+func TestIdleMountLearnsOfFullDisks(t *testing.T) {
+	harness.RunInVirtualTime(t, testIdleMountLearnsOfFullDisks)
+}
+
+func testIdleMountLearnsOfFullDisks(t *testing.T) {
+	c := newCloser(t)
+	time.Sleep(time.Minute)
+	c.isFull.Store(true)
+	c.w.isFull.Store(true)
+	time.Sleep(6 * time.Second)
+	f := c.openFile(t, c.newFile("result"))
+	if f.Quiet {
+		t.Error("the kernel may skip the flush at close")
+	}
+	must(t, c.Write(bg, f, 0, []byte("result")))
+	wantKind(t, "close", c.FlushFile(bg, f), lcfs.NoSpace)
+}
+
 // TestRemovalWaitsForNoBytes removes a file that is too large for a batch, in an outage.
 func TestRemovalWaitsForNoBytes(t *testing.T) {
 	harness.RunInVirtualTime(t, testRemovalWaitsForNoBytes)

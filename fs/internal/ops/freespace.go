@@ -15,11 +15,16 @@ import (
 // a mount can accept between two checks.
 const nearFull = 1 << 30
 
-// freeSpace tracks whether the cluster is nearly full. It polls the masters only while programs
-// write, or while the cluster is nearly full.
+// idleCheck is how often an idle mount asks for the free space. Other programs can fill the disks,
+// and the next close must know of that.
+const idleCheck = 5 * time.Second
+
+// freeSpace tracks whether the cluster is nearly full. It polls the masters each second while
+// programs write or the cluster is nearly full, and otherwise once in idleCheck.
 type freeSpace struct {
 	master     Master
 	written    atomic.Bool // since the last check
+	checked    time.Time   // only updateNearlyFull uses it
 	nearlyFull atomic.Bool
 	last       atomic.Pointer[wire.StatFSReply] // nil: the masters have not answered yet
 	lastOf     sync.Map                         // the same for projects, by lcfs.ProjectID
@@ -27,10 +32,17 @@ type freeSpace struct {
 
 // updateNearlyFull is called every second.
 func (s *freeSpace) updateNearlyFull(ctx context.Context) {
-	if s.written.Swap(false) || s.nearlyFull.Load() {
-		if room, err := s.askMasters(ctx); err == nil {
-			s.nearlyFull.Store(room.Free < nearFull)
-		}
+	isIdle := !s.written.Swap(false) && !s.nearlyFull.Load()
+	if isIdle && time.Since(s.checked) < idleCheck {
+		return
+	}
+	s.checked = time.Now()
+	room, err := s.askMasters(ctx)
+	if err != nil {
+		return
+	}
+	if hasServers := room.Capacity > 0; hasServers || !isIdle {
+		s.nearlyFull.Store(room.Free < nearFull)
 	}
 }
 

@@ -72,7 +72,7 @@ func (w *world) startProcess(t *testing.T, conn *fakemaster.Conn, memory handove
 		Now:    conn.Now,
 		Meta:   ops.ExtentStore{Names: p.names, BlockSize: lcfs.BlockSize, Written: written, Fragmented: fragmented},
 		Chunks: chunkio.Config{Master: w.cluster, Servers: chunktest.Data{Cluster: w.cluster}, Keys: w.cluster.Keys}})
-	p.vol = ops.New(p.names, p.data, master{w.locker}, written, fragmented, lost, log)
+	p.vol = ops.New(p.names, p.data, master{w.locker, &w.isFull}, written, fragmented, lost, log)
 	ops.ShareLocks(p.vol, memory.Memory)
 	p.keeper.Connect(p.names, p.data)
 	must(t, p.data.Inherit())

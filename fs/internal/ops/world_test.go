@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,6 +39,7 @@ type world struct {
 	locker   ops.Locker         // nil: nobody locks
 	line     client.Line        // as mounts that come later measure it
 	memory   int64              // for their file data
+	isFull   atomic.Bool        // the chunkservers report no free space
 }
 
 func newWorld(t testing.TB) *world {
@@ -97,7 +99,10 @@ type mount struct {
 }
 
 // master answers what operations ask of the session themselves.
-type master struct{ ops.Locker }
+type master struct {
+	ops.Locker
+	areDisksFull *atomic.Bool
+}
 
 func (master) Refusal() error { return nil }
 
@@ -105,7 +110,10 @@ func (m master) StatProject(ctx context.Context, _ lcfs.ProjectID) (*wire.StatFS
 	return m.StatFS(ctx)
 }
 
-func (master) StatFS(context.Context) (*wire.StatFSReply, error) {
+func (m master) StatFS(context.Context) (*wire.StatFSReply, error) {
+	if m.areDisksFull.Load() {
+		return &wire.StatFSReply{Capacity: 1 << 40}, nil
+	}
 	return &wire.StatFSReply{Free: 1 << 40, Available: 1 << 40, Yields: 1 << 40}, nil
 }
 
@@ -133,7 +141,7 @@ func (w *world) mount(t testing.TB, jitter bool, change ...func(*metadata.Config
 	data.Line, data.MemoryLimit = func() client.Line { return line }, w.memory
 	m.data = filedata.New(data)
 	m.keeper.Connect(m.names.DB, m.data)
-	m.Volume = ops.New(m.names.DB, m.data, master{w.locker}, written, fragmented, cfg.Losses, cfg.Log)
+	m.Volume = ops.New(m.names.DB, m.data, master{w.locker, &w.isFull}, written, fragmented, cfg.Losses, cfg.Log)
 	ctx, cancel := context.WithCancel(bg)
 	var running sync.WaitGroup
 	running.Go(func() { _ = m.names.Run(ctx) })
