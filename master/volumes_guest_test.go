@@ -131,6 +131,7 @@ var revealingProbes = []string{
 var meddlingProbes = []string{
 	`get{if_free:true list{ino:$ROOT tree:true}}`, `get{unused:$DIR upgrade:$DIR}`,
 	`get{no_lease:true inodes:$FILE xattrs:$FILE}`,
+	`get{no_lease:true names{parent:$DIR name:"f"} list{ino:$DIR inodes:true subdirs:true}}`,
 	`set_lock{what:UNLOCK lock{ino:$FILE length:1 owner:$FILE}}`, `set_lock{lock{ino:$DIR length:1 write:true}}`,
 	`cancel_lock{}`, `lease_locks{ino:$FILE}`, `make_room{project:$PROJECT}`, `take_temporary{tag:1}`,
 	`drop_temporary{tag:1}`, `take_clean_up{}`, `hello{}`, `flush_mounts{}`, `list_edits{named:$FILE}`,

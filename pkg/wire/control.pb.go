@@ -2552,8 +2552,8 @@ type Get struct {
 	Unused  []uint64  `protobuf:"varint,14,rep,packed,name=unused,proto3" json:"unused,omitempty"`   // recall this mount's leases
 	Upgrade []uint64  `protobuf:"varint,15,rep,packed,name=upgrade,proto3" json:"upgrade,omitempty"` // turn this mount's read leases into write leases, where few others read
 	Firm    *FirmTurn `protobuf:"bytes,16,opt,name=firm,proto3" json:"firm,omitempty"`               // answer in a turn on `inodes`; older masters ignore this
-	// Only the committed rows of `inodes` and `xattrs`, which may lack a mount's latest changes. The
-	// leader neither recalls nor grants a lease. Older masters ignore this.
+	// Only the committed rows of `inodes`, `names`, `list` and `xattrs`, which may lack a mount's latest
+	// changes. The leader neither recalls nor grants a lease. Older masters ignore this.
 	NoLease       bool `protobuf:"varint,17,opt,name=no_lease,json=noLease,proto3" json:"no_lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

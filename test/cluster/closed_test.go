@@ -16,12 +16,13 @@ const (
 )
 
 // closedFiles is a tree of fileOwner. The file in "dir" was created elsewhere.
-const closedFiles = `mkdir dir dir/sub other gained
-for f in file acl group given kept wider gone removed moved other/stray other/linked dir/sub/secret gained/f; do
+const closedFiles = `mkdir dir dir/sub other gained team
+for f in file acl group given kept wider gone removed moved other/stray other/linked dir/sub/secret gained/f \
+	edited edited-first edited-last edited-gone renewed team/f; do
 	echo secret >$f
 done
 mv other/stray dir; ln other/linked dir/linked; ln -s secret dir/link; setfattr -n user.note -v secret file
-setfacl -m u:7:r acl wider; chown -hR 1001:1001 .; chmod 755 .`
+setfacl -m u:7:r acl wider; chown -hR 1001:1001 .; chmod 755 .; chgrp 500 team`
 
 // TestClosedFilesInSnapshots has a colleague read old versions while their owner closes files.
 func TestClosedFilesInSnapshots(t *testing.T) {
@@ -34,14 +35,14 @@ func TestClosedFilesInSnapshots(t *testing.T) {
 	c.MustRun(t, "snapshot", "create", "open")
 	shellOf := func(uid int, mount string) *Program {
 		return StartShell(t, mount+"/top", "setpriv", fmt.Sprint("--reuid=", uid), fmt.Sprint("--regid=", uid),
-			"--clear-groups")
+			"--groups=500")
 	}
 	near, far := shellOf(colleague, c.Mounts[0]), shellOf(colleague, c.Mounts[1])
 	owner := shellOf(fileOwner, c.Mounts[0])
 	reads := []string{"cat $s/file", "cat $s/acl", "cat $s/group", "cat $s/given", "cat $s/gone", "cat $s/dir/stray",
 		"cat $s/dir/linked", "cat $s/dir/sub/secret", "ls -l $s/dir", "ls $s/dir/sub", "readlink -v $s/dir/link",
 		"getfattr --absolute-names -n user.note $s/file"}
-	const stillOpen = "cat $s/kept $s/wider $s/removed $s/moved $s/gained/f | uniq"
+	const stillOpen = "cat $s/kept $s/wider $s/removed $s/moved $s/gained/f $s/edited $s/team/f | uniq"
 	check := func(p *Program, snapshot string, isClosed bool) {
 		t.Helper()
 		want := map[bool]string{false: "secret", true: "denied"}[isClosed]
@@ -56,6 +57,7 @@ func TestClosedFilesInSnapshots(t *testing.T) {
 	check(far, ".snapshots/open", false)
 
 	root.Expect(`chmod 600 file gone; chmod 700 dir; setfacl -m u:1002:- acl; chgrp 7 group; chown 1003 given
+		chmod 640 group given; sed -i 1ax edited; chmod 770 team; setfacl -m u:1003:rwx team
 		echo more >>wider; chmod +x kept; chmod 777 gained; rm removed; mv moved other`, "")
 	check(owner, ".snapshots/open", false) // the kernel caches all of it again
 	check(near, ".snapshots/open", true)
@@ -66,10 +68,12 @@ func TestClosedFilesInSnapshots(t *testing.T) {
 	shellOf(newOwner, c.Mounts[0]).Expect("cat .snapshots/open/given", "secret")
 	near.Expect("stat -c %a .snapshots/open/file .snapshots/open/dir", "644\n755")
 
+	root.Expect(`sed -i 1ax edited-first edited-gone; chmod 600 edited-* renewed; sed -i 1ax edited-last`, "")
 	c.MustRun(t, "snapshot", "create", "closed")
-	root.Expect("rm gone", "")
+	root.Expect("rm gone edited-gone renewed; echo public >renewed", "")
 	c.MustRun(t, "snapshot", "create", "without")
 	near.Expect("sleep 1.1", "") // the mounts trust the records for a second
+	reads = append(reads, "cat $s/edited-first", "cat $s/edited-last", "cat $s/edited-gone", "cat $s/renewed")
 	check(far, ".snapshots/open", true)
 	check(root, ".snapshots/open", false)
 

@@ -37,6 +37,7 @@ var actions = []action{
 	{"change a prefetched tree", 3, false, inAnyVolume((*rig).changePrefetchedTree)},
 	{"share a directory and a log", 3, false, inAnyVolume((*rig).shareDirectory)},
 	{"hand bytes off by a lock and a rename", 2, false, inAnyVolume((*rig).handOffBytes)},
+	{"share a database in WAL mode", 1, true, inAnyVolume((*rig).shareWALDatabase)},
 
 	{"store an archive", 2, false, inAnyVolume((*rig).storeArchive)},
 	{"stream a large file", 1, false, inAnyVolume((*rig).streamLargeFile)},
@@ -50,6 +51,7 @@ var actions = []action{
 	{"use up an allowance", 1, false, inAnyVolume((*rig).useUpAllowance)},
 	{"take a snapshot", 4, false, inAnyVolume((*rig).takeSnapshot)},
 	{"delete a snapshot", 2, false, inAnyVolume((*rig).dropSnapshot)},
+	{"close old versions", 2, true, inAnyVolume((*rig).closeOldVersions)},
 	{"protect snapshots", 2, false, (*rig).protectSnapshots},
 	{"clone a directory", 1, false, inAnyVolume((*rig).cloneDirectory)},
 	{"restore files", 1, false, inAnyVolume((*rig).restoreFiles)},

@@ -26,6 +26,8 @@
 //	link of a file just replaced        IsLinking        the program may get ENOENT
 //	the user, if the request lacks it   UserOf,          one share for all such users; root's
 //	                                    ActsForOthers    fallocate or copy clears set-ID bits
+//	a snapshot's file has other         GroupsOf         no group or access list admits the
+//	permissions now                                      program
 //
 // Users would lose something without each of these. Add no further name of a program: a name is a
 // guess at what the program will do.

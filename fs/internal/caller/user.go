@@ -1,9 +1,7 @@
 package caller
 
 import (
-	"fmt"
 	"math"
-	"os"
 	"strconv"
 	"strings"
 
@@ -26,15 +24,37 @@ func UserOf(thread uint32) uint32 {
 	return userInProc(thread)
 }
 
+// forFiles is the index of the filesystem's id in the lines Uid and Gid of a thread's status.
+const forFiles = 3
+
 // userInProc is like UserOf, but slower.
 func userInProc(thread uint32) uint32 {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
-	_, line, _ := strings.Cut(string(status), "\nUid:")
-	var real, effective, saved, files uint32
-	if _, err := fmt.Sscan(line, &real, &effective, &saved, &files); err != nil {
-		return NoID
+	if uids := readStatus(strconv.Itoa(int(thread))).ids("Uid"); len(uids) > forFiles {
+		return uids[forFiles]
 	}
-	return files
+	return NoID
+}
+
+// GroupsOf returns the groups with which a thread uses files, or none if they are unknown.
+func GroupsOf(thread uint32) []uint32 {
+	status := readStatus(strconv.Itoa(int(thread)))
+	gids := status.ids("Gid")
+	if len(gids) <= forFiles || ActsForOthers(thread) {
+		return nil
+	}
+	return append(status.ids("Groups"), gids[forFiles])
+}
+
+// ids returns the users or groups in a line of the status.
+func (s threadStatus) ids(name string) (ids []uint32) {
+	for field := range strings.FieldsSeq(s[name]) {
+		id, err := strconv.ParseUint(field, 10, 32)
+		if err != nil {
+			return nil
+		}
+		ids = append(ids, uint32(id))
+	}
+	return ids
 }
 
 // ActsForOthers reports whether a thread may use other credentials than those that UserOf finds.

@@ -44,6 +44,16 @@ func (r *request) uidInHeader() uint32 {
 	return argsOf[fuse.InHeader](r).Uid
 }
 
+// storedGroups returns the stored ids of the groups of the program that has caused a request, or
+// none if they are unknown. It reads /proc.
+func (r *request) storedGroups() []uint32 {
+	groups := caller.GroupsOf(r.thread)
+	for i, gid := range groups {
+		groups[i] = r.conn.owners.Groups.Stored(gid)
+	}
+	return groups
+}
+
 // workingDirOf returns the working directory of a request's thread, or 0 if that is not known to
 // lie in this mount.
 func (fs *filesystem) workingDirOf(r *request) lcfs.Ino {

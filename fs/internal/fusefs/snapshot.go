@@ -182,10 +182,11 @@ func (fs *filesystem) adjustRemoveError(r *request, name string, err error) erro
 // in package snapshotfs. A thread that acts for others, as in the kernel's NFS server, is not root.
 func (fs *filesystem) refuseClosed(r *request) error {
 	uid, isKnown := r.senderUID()
+	user := snapshotfs.User{UID: r.conn.owners.Users.Stored(uid), Groups: r.storedGroups}
 	if !isKnown || (r.uidInHeader() == noID && caller.ActsForOthers(r.thread)) {
-		return fs.snapshots.RefuseClosed(r.call, r.ino(), noID)
+		user = snapshotfs.User{UID: noID, Groups: func() []uint32 { return nil }}
 	}
-	return fs.snapshots.RefuseClosed(r.call, r.ino(), r.conn.owners.Users.Stored(uid))
+	return fs.snapshots.RefuseClosed(r.call, r.ino(), user)
 }
 
 func (fs *filesystem) readlinkInSnapshot(r *request) error {

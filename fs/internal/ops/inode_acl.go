@@ -6,6 +6,7 @@ import (
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
 )
 
@@ -131,6 +132,39 @@ func (a acl) forNewInode(mode uint32) acl {
 		e.perm &= uint16(mode >> (6 - 3*i) & 7)
 	}
 	return a
+}
+
+// AdmitsNonOwner reports whether an inode grants permissions to a user who is neither its owner nor
+// root, by the rules of acl(5). list is the inode's access list, or nil. need is a digit of a mode.
+// Without groups the user is unknown, and the inode must admit everybody.
+func AdmitsNonOwner(rec *meta.Inode, list []byte, uid uint32, groups []uint32, need uint16) bool {
+	mask, others := uint16(rec.Mode>>3&7), uint16(rec.Mode&7)
+	entries := acl{{tag: aclGroupObj, perm: mask}}
+	if list != nil {
+		var err error
+		if entries, err = parseACL(list); err != nil {
+			return false
+		}
+	}
+	isInGroup, groupGrants := false, false
+	for _, e := range entries {
+		grants := e.perm&mask&need == need
+		switch {
+		case e.tag == aclUserObj || e.tag == aclOther:
+		case len(groups) == 0 && !grants:
+			return false
+		case len(groups) == 0:
+		case e.tag == aclUser && e.id == uid:
+			return grants
+		case e.tag == aclGroupObj && slices.Contains(groups, rec.GID),
+			e.tag == aclGroup && slices.Contains(groups, e.id):
+			isInGroup, groupGrants = true, groupGrants || grants
+		}
+	}
+	if isInGroup {
+		return groupGrants
+	}
+	return others&need == need
 }
 
 // readACL reads one of an inode's lists, and returns nil if there is none. If the inode never had

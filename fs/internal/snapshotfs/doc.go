@@ -47,29 +47,33 @@
 //
 // A snapshot shows the old modes, which restores need, and the kernel checks only those. So the
 // mount adds a check (closed.go). An inode is closed if it has lost a permission bit since the
-// snapshot, or has another owner, group or access list now. A closed inode admits only root and its
-// old or present owner. The check covers the inode and each directory above it in the snapshot, up
-// to the volume's root. It works on inodes, so the path into the snapshot makes no difference.
+// snapshot, or has another owner, group or access list now. A closed inode admits only root, its
+// old or present owner, and users whom its present permissions admit. The check covers the inode
+// and each directory above it in the snapshot, up to the volume's root. It works on inodes, so the
+// path into the snapshot makes no difference.
 //
 // The kernel asks the mount at each open and opendir, also for cached names and pages. The check
 // runs there, and for the targets of links and the values of user attributes. Lookups stay free: a
 // refused one would make the kernel unhash the name for all users. So stat shows a guessed name.
 //
-// The check reads the committed records, for which the leader recalls no lease (wire.Get.no_lease).
-// It trusts them for a second, and reads them for many names of a listing at once. A newer record
-// in the mount's own cache wins. So a chmod counts at once on its own mount, and elsewhere a second
-// after the masters have it.
+// The check reads the committed rows (later.go), for which the leader recalls no lease
+// (wire.Get.no_lease). It trusts them for a second, and reads the records for many names of a
+// listing at once. A newer record in the mount's own cache wins. So a chmod counts at once on its
+// own mount. Elsewhere, and after a save that renames, it counts a second after the masters have it.
 //
 //	case                          rule
 //	the inode is gone             its record in the last snapshot that has it counts
-//	it was only moved or removed  it stays open; so does a file that another inode has replaced
+//	it was only moved or removed  it stays open
+//	a file is gone, as after a    the last inode with its name in its directory counts, too; the
+//	save that renames             search may miss a name that came back and went again
 //	the directory of a file       the record names only the first one, so the Tree notes where the
 //	                              kernel has found each file (places.go)
 //	hard links                    each directory in which the kernel has found the file counts
 //	the place is unknown, as      Kind Stale: the kernel looks the path up again, and repeats the
 //	after a takeover              call; a call through a descriptor fails
-//	mapped users                  the caller passes the stored uid
-//	the user is unknown           nobody's owner: closed inodes refuse the program
+//	mapped users                  the caller passes the stored ids
+//	the user or the groups are    a closed inode admits the program only if it admits everybody
+//	unknown
 //	no master answers             the check waits; every error refuses the program
 //	the kernel caches a link      it may not cache the name, and each lookup drops the target
 //	a descriptor is open already  it goes on reading, as in the present

@@ -135,7 +135,7 @@ func (t *Tree) Lookup(ctx context.Context, parent lcfs.Ino, name string) (ops.At
 		}
 		a, err := s.Lookup(ctx, ino, name)
 		if err == nil {
-			t.places.note(s.number, ino, a.Ino, nil)
+			t.places.note(s.number, link{ino, name}, a.Ino, nil)
 			err = s.translateAttr(ctx, &a)
 		}
 		return a, err
@@ -306,7 +306,7 @@ func (t *Tree) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry)
 	}
 	return inView(ctx, t, dir, func(s *viewedSnapshot, ino lcfs.Ino) ([]ops.Attr, error) {
 		attrs, err := s.Present(ctx, ino, part)
-		t.places.noteListing(s.number, ino, attrs)
+		t.places.noteListing(s.number, ino, part, attrs)
 		for i := 0; i < len(attrs) && err == nil; i++ {
 			err = s.translateAttr(ctx, &attrs[i])
 		}

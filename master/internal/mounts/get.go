@@ -118,7 +118,7 @@ func (t *mountStream) answerAtOnce(id uint64, g *wire.Get) bool {
 		t.answerTree(id, g.List)
 	case g.NoLease:
 		t.term.State.PrefetchInodes(inosFromWire(g.Inodes))
-		rows, _ := t.readRows(&wire.Get{Inodes: g.Inodes, Xattrs: g.Xattrs}, true)
+		rows, _ := t.readRows(&wire.Get{Inodes: g.Inodes, Names: g.Names, List: g.List, Xattrs: g.Xattrs}, true)
 		t.sendAfterKeyring(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: rows}})
 	default:
 		return false
