@@ -309,14 +309,16 @@ func TestKilledProgramKeepsLocks(t *testing.T) {
 }
 
 // TestFatalSignalEndsRead has a program wait for a page of a dead chunkserver. After a first signal
-// with a handler, the kernel does not end that wait for SIGTERM.
+// with a handler, the kernel does not end that wait for SIGTERM. A bystander waits for another page
+// of the same READ. With the same page, it might repeat the READ first, and the mount would then see
+// no request of the killed program.
 func TestFatalSignalEndsRead(t *testing.T) {
 	c := newOutageCluster(t, Config{Mounts: 2})
 	runScript(t, c.Mounts[0], "head -c 1000000 /dev/urandom >large; sync large")
 	killed, bystander := startPerl(t, c.Mounts[1], "ALRM"), startPerl(t, c.Mounts[1])
 	killChunkserver(t, c)
-	for _, p := range []*Program{killed, bystander} {
-		p.Send(`open F, "large" and 4096 == sysread F, $_, 4096`)
+	for i, p := range []*Program{killed, bystander} {
+		p.Send(fmt.Sprintf(`open F, "large" and sysseek F, %d, 0 and 4096 == sysread F, $_, 4096`, i*8192))
 		outlastPatience()
 	}
 	must(t, errors.Join(killed.cmd.Process.Signal(unix.SIGALRM), killed.cmd.Process.Signal(unix.SIGTERM)))
