@@ -310,8 +310,8 @@ func TestKilledProgramKeepsLocks(t *testing.T) {
 
 // TestFatalSignalEndsRead has a program wait for a page of a dead chunkserver. After a first signal
 // with a handler, the kernel does not end that wait for SIGTERM. A bystander waits for another page
-// of the same READ. With the same page, it might repeat the READ first, and the mount would then see
-// no request of the killed program.
+// of the same READ. With the same page, it might repeat the READ first, and the mount would then
+// see no request of the killed program.
 func TestFatalSignalEndsRead(t *testing.T) {
 	c := newOutageCluster(t, Config{Mounts: 2})
 	runScript(t, c.Mounts[0], "head -c 1000000 /dev/urandom >large; sync large")

@@ -300,8 +300,8 @@ func TestNamesWaitForChunkservers(t *testing.T) {
 	}
 }
 
-// TestIdleMountLearnsOfFullDisks has other programs fill the disks. Bytes that wait for room hold no
-// marker back, so close must fail.
+// TestIdleMountLearnsOfFullDisks has other programs fill the disks. Bytes that wait for room hold
+// no marker back, so close must fail.
 func TestIdleMountLearnsOfFullDisks(t *testing.T) {
 	harness.RunInVirtualTime(t, testIdleMountLearnsOfFullDisks)
 }

@@ -129,7 +129,8 @@ func (c *closedCheck) checkSuccessor(ctx context.Context, old *meta.Inode, l lin
 }
 
 // compare returns errClosed if the permissions of a later record are narrower or different, and do
-// not admit the user. own is the mount's cached record of the later inode, which counts if it is newer.
+// not admit the user. own is the mount's cached record of the later inode, which counts if it is
+// newer.
 func (c *closedCheck) compare(ctx context.Context, old *meta.Inode, now laterRecord, own meta.Inode) error {
 	isOwnNewer := own.FID == now.FID && own.V > now.V
 	if isOwnNewer {

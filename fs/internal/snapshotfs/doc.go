@@ -59,7 +59,8 @@
 // The check reads the committed rows (later.go), for which the leader recalls no lease
 // (wire.Get.no_lease). It trusts them for a second, and reads the records for many names of a
 // listing at once. A newer record in the mount's own cache wins. So a chmod counts at once on its
-// own mount. Elsewhere, and after a save that renames, it counts a second after the masters have it.
+// own mount. Elsewhere, and after a save that renames, it counts a second after the masters have
+// it.
 //
 //	case                          rule
 //	the inode is gone             its record in the last snapshot that has it counts
