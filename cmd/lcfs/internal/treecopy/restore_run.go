@@ -138,18 +138,29 @@ func (r *restoreRun) replaceByDir(ctx context.Context, c *Change, from, to sourc
 // replaceByFile creates the old file under the name that the present file is to get, and then
 // exchanges the two, so that the name always exists.
 func (r *restoreRun) replaceByFile(ctx context.Context, c *Change, from, to sourceFile) (err error) {
-	if left := r.findLeftoverCopy(ctx, c, from); left != "" {
-		err = r.now.pathError("rename", left, unix.Renameat2(r.now.Fd(), left, r.now.Fd(), c.Aside, unix.RENAME_NOREPLACE))
-		if err != nil {
+	draft := c.Aside
+	switch left := r.findLeftoverCopy(ctx, c, from); left {
+	case "":
+		err = r.copyEntry(ctx, from, r.now, draft, true)
+	case undoplan.AsideName(c.name, r.Now, 0):
+		draft = left // so c.Aside has a number, and a later run would miss the copy there
+	default:
+		if err := r.renameToFreeName(left, draft); err != nil {
 			return err
 		}
-	} else {
-		err = r.copyEntry(ctx, from, r.now, c.Aside, true)
 	}
-	if err = r.undoer.installDraft(undoplan.Step{Aside: undoplan.Path(c.Aside)}, to, err); err == nil {
-		r.noteRename(inodeOf(c.was), r.now, c.Aside, c.name)
+	if err := r.undoer.installDraft(undoplan.Step{Aside: undoplan.Path(draft)}, to, err); err != nil {
+		return err
 	}
-	return err
+	r.noteRename(inodeOf(c.was), r.now, draft, c.name)
+	if draft == c.Aside {
+		return nil
+	}
+	return r.renameToFreeName(draft, c.Aside) // the user has seen that name in the plan
+}
+
+func (r *restoreRun) renameToFreeName(from, to string) error {
+	return r.now.pathError("rename", from, unix.Renameat2(r.now.Fd(), from, r.now.Fd(), to, unix.RENAME_NOREPLACE))
 }
 
 // findLeftoverCopy returns the name of a copy of the old file that a killed run created but did not

@@ -8,11 +8,14 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/pkg/fault"
 )
 
 // kept ends the names of the files that newRestorer sets aside.
@@ -90,6 +93,28 @@ func TestRestoreExactly(t *testing.T) {
 			delete(got, "/a"+kept)
 			wantTree(t, got, describeWithoutDirTimes(t, dir+"/past"))
 		})
+	}
+}
+
+// TestRestoreAfterKill finds the copy of a run that was killed, earlier or in the same second. It
+// stops that run too, before the exchange. The third run must leave no spare copy.
+func TestRestoreAfterKill(t *testing.T) {
+	for _, leftover := range []string{"a.until-2026-12-21_14.10.22", "a" + kept} {
+		dir := t.TempDir()
+		runShell(t, dir, "mkdir past now; echo old >past/a; echo newer >now/a; cp -p past/a now/"+leftover)
+		stopped, targets := newRestorer(t), findTargets(dir, "a")
+		stopped.Fault, stopped.Failed = new(fault.Set), func(error) {}
+		reached, release := stopped.Fault.Block("undo.drafted", 1)
+		var run sync.WaitGroup
+		run.Go(func() { stopped.Run(t.Context(), stopped.Compare(t.Context(), targets), func(*Change) {}) })
+		defer run.Wait()
+		defer release()
+		<-reached
+		plan := restoreAndProve(t, newRestorer(t), targets)
+		got := describeTree(t, dir+"/now")
+		if len(got) != 3 || !strings.Contains(got["/"+plan.Changes[0].Aside], "newer") {
+			t.Errorf("after %s, the directory has %q", leftover, got)
+		}
 	}
 }
 
