@@ -47,7 +47,8 @@ type Config struct {
 	Locked bool
 }
 
-func (c *Config) diskDir() string { return Disk(c.Dir) }
+func (c *Config) masterDir() string { return filepath.Join(c.Dir, "master") }
+func (c *Config) diskDir() string   { return Disk(c.Dir) }
 
 // Disk returns the chunkserver's directory in the data directory dir.
 func Disk(dir string) string { return filepath.Join(dir, "chunkserver-1") }
@@ -77,9 +78,10 @@ func Exists(dir string) bool {
 	return err == nil
 }
 
-// Start starts the cluster in cfg.Dir, creating it if needed, and returns when the cluster serves.
-// Kinds: Busy if another process runs the cluster; VersionMismatch; Exist if the directory holds
-// other data.
+// Start starts the cluster in cfg.Dir, creating it if the directory is new, and returns when the
+// cluster serves. Kinds: Busy if another process runs the cluster; VersionMismatch; Exist if the
+// directory holds other data; NotFound if it has lost its master; NotPermitted if a chunkserver is
+// not there.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	c := &Cluster{network: cfg.Network}
 	c.network.Handoffs = client.NewHandoffs()
@@ -89,13 +91,18 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 		err = c.lockDir(cfg.Dir)
 	}
 	if err == nil {
-		err = refuseForeignChunkserver(filepath.Join(cfg.Dir, "master"), cfg.diskDir())
+		err = refuseIncompleteDir(cfg)
 	}
 	if err == nil {
 		err = c.startMaster(ctx, cfg)
 	}
 	if err == nil {
 		err = c.startChunkserver(ctx, cfg)
+	}
+	for _, folder := range []string{cfg.masterDir(), cfg.diskDir()} {
+		if err == nil {
+			err = c.startServer(ctx, func(ready func()) error { return watchFolder(c.ctx, folder, ready) })
+		}
 	}
 	if err != nil {
 		return nil, errors.Join(err, c.Stop())
@@ -131,29 +138,16 @@ func (c *Cluster) lockDir(dir string) error {
 	return nil
 }
 
-// refuseForeignChunkserver refuses a chunkserver of another cluster, which would never find its
-// masters.
-func refuseForeignChunkserver(masterDir, disk string) error {
-	if !master.Exists(masterDir) || !chunkserver.Exists(disk) {
-		return nil
-	}
-	m, err := pki.Load(masterDir)
-	if err != nil {
-		return nil //nolint:nilerr // starting it says what is wrong
-	}
-	c, err := pki.Load(disk)
-	if err == nil && c.CID != m.CID {
-		return lcfs.Errorf("start cluster", lcfs.Exist, "%s belongs to another cluster than the master beside it", disk)
-	}
-	return nil
-}
-
 func (c *Cluster) startMaster(ctx context.Context, cfg Config) error {
 	m := master.Default()
-	m.Dir, m.Log, m.Fault = filepath.Join(cfg.Dir, "master"), cfg.Log, cfg.Fault
+	m.Dir, m.Log, m.Fault = cfg.masterDir(), cfg.Log, cfg.Fault
 	m.Listen, m.Gossip, m.HTTP = previousAddressIfFree(cfg.Dir), "", ""
 	m.Private, m.Lives, m.Network = true, cfg.Lives, cfg.Network
-	m.Bare = !Exists(cfg.Dir) && !chunkserver.Exists(cfg.diskDir()) // otherwise a mount has run here, and may have died
+	m.Bare = !chunkserver.Exists(cfg.diskDir())
+	check := newChunkserverCheck(cfg.Dir)
+	if check != nil {
+		m.CheckChunkservers = check.refuseAbsent
+	}
 	if cfg.Replicas > 0 {
 		m.Replicas = cfg.Replicas
 	}
@@ -168,6 +162,12 @@ func (c *Cluster) startMaster(ctx context.Context, cfg Config) error {
 	})
 	if lcfs.KindOf(err) == lcfs.Busy && !Exists(cfg.Dir) { // a service runs the master: waiting is useless
 		return lcfs.E("start cluster", lcfs.NotPermitted, err)
+	}
+	if err == nil {
+		err = c.master.CheckPrivate() // now with all changes of the log
+	}
+	if err == nil {
+		err = check.removeLost(ctx, c.master)
 	}
 	if err == nil && c.Addr() != m.Listen {
 		err = disk.Replace(filepath.Join(cfg.Dir, addressFile), []byte(c.Addr()))
@@ -213,8 +213,8 @@ func (c *Cluster) startChunkserver(ctx context.Context, cfg Config) error {
 	})
 }
 
-// startServer starts a server and waits until it is ready. If the server ends by itself, the whole
-// cluster ends.
+// startServer starts a server or a watcher, and waits until it is ready. If it ends by itself, the
+// whole cluster ends.
 func (c *Cluster) startServer(ctx context.Context, part func(ready func()) error) error {
 	ready, ended := make(chan struct{}), make(chan struct{})
 	c.parts = append(c.parts, ended)

@@ -33,7 +33,8 @@ func testCutOff(t *testing.T) {
 				}
 			}
 			if c.dir == "master" {
-				for _, later := range []string{"master/log", "master/state.db", "master/state.db.closed", "chunkserver-1"} {
+				for _, later := range []string{"master/log", "master/state.db", "master/state.db.closed", addressFile,
+					"chunkserver-1"} {
 					if err := os.RemoveAll(filepath.Join(cfg.Dir, later)); err != nil {
 						t.Fatal(err)
 					}
@@ -75,8 +76,8 @@ func initClusterDirs(t *testing.T, cfg Config) {
 	}
 }
 
-// TestLostBeside has the first start die between the two servers, or loses the chunkserver's data.
-// The mount then gets a new chunkserver.
+// TestLostBeside has the first start die before the chunkserver has served. The mount then gets a
+// new chunkserver.
 func TestLostBeside(t *testing.T) { memnet.Run(t, testLostBeside) }
 
 func testLostBeside(t *testing.T) {

@@ -8,6 +8,31 @@
 // The package owns the lock on DIR, and makes no decision that belongs to a master or a
 // chunkserver. It imports both; only commands and tests import it.
 //
-// Goroutines: one for each server, which ends with the cluster's context. If one server ends by
-// itself, the other is stopped, too, and Failed tells the owner of the mounts.
+// # A missing folder is never replaced
+//
+// Start creates a server only while the volume is new (folders.go):
+//
+//   - It creates the master only if DIR has neither a chunkserver nor the file address. A first
+//     start writes both after the master's folder, so an interrupted one passes.
+//   - It creates the chunkserver only if the master knows none that has served. That also holds
+//     after an interrupted first start, and after the restore of an offsite copy into a new
+//     cluster. A master that was restored from a backup knows its chunkserver, and needs that
+//     folder.
+//   - Each chunkserver that has served must be the one in DIR. Release 0.6 has made a second one
+//     when the folder was away, so such a volume is refused, too.
+//
+// A person gives up an absent chunkserver with the empty file DIR/accept-loss-of-NAME. Start then
+// takes that server out, and afterwards removes the file; after a crash in between, the next start
+// only removes the file. Commands for servers could not do this, because only a mount may start a
+// master whose sync log has records. The file never takes out a chunkserver that other machines
+// could reach.
+//
+// Open files still take writes and syncs after their deletion. So the cluster looks at both folders
+// each second, and fails once one has been deleted. A move to another disk ends with a deletion;
+// the writes that were confirmed during its copy are lost all the same.
+//
+// # Goroutines
+//
+// One for each server and one for each folder, which end with the cluster's context. If one ends by
+// itself, the others are stopped, too, and Failed tells the owner of the mounts.
 package embedded

@@ -67,6 +67,9 @@ type Config struct {
 	Lives   func(lcfs.SessionID) bool
 	// Bare tells a Private master that no chunkserver has its data beside the master's.
 	Bare bool
+	// CheckChunkservers, if not nil, decides whether a Private master may run with the chunkservers
+	// that have served it. It is called only if all of them have loopback addresses.
+	CheckChunkservers func([]lcfs.ServerID) error
 
 	Network client.Network // zero = TCP
 

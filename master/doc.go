@@ -3,7 +3,8 @@
 // The package has three subjects:
 //
 //   - The start. join.go and restore.go create a master's directory. master.go runs the master,
-//     services.go serves its connections, and gossip.go joins the gossip.
+//     services.go serves its connections, and gossip.go joins the gossip. private.go keeps a
+//     mount from running the master of a cluster that has servers elsewhere.
 //   - The other masters. peers.go connects raft, election.go lets callers wait for a leader, and
 //     members.go adds and removes voters. diverged.go and rollback.go handle masters whose states
 //     differ or have gone back. duplicate.go keeps a copy of a running master out.

@@ -206,7 +206,7 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 	if err := m.prepareAuthority(); err != nil {
 		return errors.Join(err, forRaft.Close())
 	}
-	if err := m.checkPrivate(); err != nil {
+	if err := m.CheckPrivate(); err != nil {
 		return errors.Join(err, forRaft.Close())
 	}
 	if m.duplication.askAtRecordedAddr(ctx) {
@@ -235,36 +235,6 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 		return errAnew
 	}
 	return nil
-}
-
-// checkPrivate refuses Config.Private for a cluster with servers on other machines. A private
-// master would end the sessions of those machines, and files would wait for chunks that are
-// elsewhere.
-func (m *Master) checkPrivate() error {
-	if !m.cfg.Private {
-		return nil
-	}
-	count, hasGrown := m.countServers()
-	if hasGrown {
-		return lcfs.Errorf("start master", lcfs.NotPermitted,
-			"the cluster has grown: it has %d masters and %d chunkservers",
-			count[lcfs.RoleMaster], count[lcfs.RoleChunkserver])
-	}
-	if m.cfg.Bare && count[lcfs.RoleChunkserver] > 0 {
-		return lcfs.Errorf("start master", lcfs.NotPermitted, "its chunkserver has its data elsewhere")
-	}
-	return nil
-}
-
-// countServers counts the servers by role, and reports whether a role has several.
-func (m *Master) countServers() (count map[lcfs.Role]int, hasGrown bool) {
-	count = map[lcfs.Role]int{}
-	for _, s := range m.self.Servers() {
-		if s.State == state.ServerAlive || s.State == state.ServerDead {
-			count[s.Role]++
-		}
-	}
-	return count, count[lcfs.RoleMaster] > 1 || count[lcfs.RoleChunkserver] > 1
 }
 
 // followLeadership begins a term whenever raft elects this master, and ends the term when the

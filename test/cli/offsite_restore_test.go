@@ -9,14 +9,18 @@ import (
 	"lcfs/test/harness"
 )
 
-// withCopies begins each script of typeWithCopies. It leaves a mounted local volume, and its first
-// copy in the directory usb.
-const withCopies = `
+// checks has the functions with which scripts check a command.
+const checks = `
 exec 9>&2; BASH_XTRACEFD=9
 says() { local want=$1 said; shift; said=$("$@" 2>&1) && grep -e "$want" <<<"$said"; }
 fails() { local want=$1 said; shift; ! said=$("$@" 2>&1) && grep -e "$want" <<<"$said"; }
 none() { test -z "$("$@")"; }
 eventually() { for _ in $(seq 1200); do "$@" && return; sleep 0.1; done; false; }
+`
+
+// withCopies begins each script of typeWithCopies. It leaves a mounted local volume, and its first
+// copy in the directory usb.
+const withCopies = checks + `
 mkdir real old new usb tmp
 export TMPDIR=$PWD/tmp
 seq 1000000 >numbers

@@ -39,7 +39,7 @@ func listRefusals(master, taken string) []refusal {
 		{"mount @/free --data-dir @/newer",
 			"start the cluster in @/newer: @/newer/master has the format \"lcfs master 99\", this lcfs knows \"lcfs master 1\"; use the newer of the two lcfs versions on both sides", 0},
 		{"mount @/free --data-dir @/mixed",
-			"start the cluster in @/mixed: @/mixed/chunkserver-1 belongs to another cluster than the master beside it; choose an empty --data-dir, or one that lcfs made", 0},
+			"start the cluster in @/mixed: @/mixed/chunkserver-1 belongs to another cluster than the master beside it; move the wrong folder away, and put the right one back; see 'A local volume lacks a folder' in docs/reference/repair.md", 0},
 		{"master --data-dir @/live/data/master",
 			"run master: another master is running on @/live/data/master; stop the other process first", 0},
 		{"master --data-dir @/free",

@@ -12,6 +12,7 @@
 //	invited       exists if the machine has answered an invitation
 //	mount-points  where the machine has accepted an invitation, or has mounted its own cluster
 //	data-dir      the data directory, if the cluster is a mount's own
+//	disk-*        the filesystem of that directory, for each path at which it was mounted
 //
 // With a passphrase, 'cluster create' also leaves lcfs-recovery.txt there, for a person to take.
 //

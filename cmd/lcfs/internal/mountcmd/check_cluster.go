@@ -3,10 +3,8 @@ package mountcmd
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -179,41 +177,4 @@ func (o *mountOptions) joinOwnMaster(cmd *cobra.Command, dir string) (*membershi
 		return nil, err
 	}
 	return m, m.MarkJoined()
-}
-
-// refuseNewVolume refuses to create a new volume if the user probably meant to mount the volume of
-// a cluster.
-func (o *mountOptions) refuseNewVolume(cmd *cobra.Command) error {
-	var remedies []string
-	for _, masters := range membership.MastersOfJoinedClusters(o.stateDir) {
-		flags := membership.FormatMountFlags(o.stateDir, "", masters)
-		remedies = append(remedies, cli.QuoteCommand("lcfs mount "+flags, o.point))
-	}
-	for _, name := range settings.ListVolumes(o.stateDir) {
-		flags := membership.FormatMountFlags(settings.VolumeDir(o.stateDir, name), name, nil)
-		remedies = append(remedies, cli.QuoteCommand("lcfs mount "+flags, o.point))
-	}
-	_, err := os.Stat(filepath.Join(o.dataDir, "master"))
-	if err != nil {
-		if err := settings.RefuseUnmountedDisk(o.dataDir); err != nil {
-			return cli.Fail("mount at "+o.point, err, "")
-		}
-	}
-	chosen := err == nil || cmd.Flags().Changed("data-dir")
-	if o.blank != "--join" && (chosen || o.blank == "" && len(remedies) == 0) {
-		return nil
-	}
-	why := "this machine has joined a cluster, and without --master this would make a new volume"
-	if len(settings.ListVolumes(o.stateDir)) > 0 {
-		why = "this machine has joined a further volume, and without --volume this would make a new one"
-	}
-	if o.blank != "" {
-		why = o.blank + " is empty"
-	}
-	own := cli.QuoteCommand("lcfs mount", o.point)
-	if len(remedies) > 0 {
-		own = cli.QuoteCommand("lcfs mount --data-dir "+cli.QuoteForShell(o.dataDir), o.point)
-	}
-	return &cli.Failure{What: "mount at " + o.point, Why: why, Status: cli.ExitFailure,
-		Remedy: "type " + strings.Join(append(remedies, own), " or ") + ", which has a volume of its own"}
 }

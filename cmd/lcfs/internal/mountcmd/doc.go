@@ -14,6 +14,18 @@
 // attach.go asks that process to mount instead. For an offsite copy, the checks end with a restore
 // into a temporary data directory (offsite.go).
 //
+// A mount creates no volume where the user probably means an existing one (check_new.go):
+//
+//   - Each mount of a local volume records, beside the key, on which filesystem the data directory
+//     lies. If an empty data directory has such a record and lies elsewhere now, its disk is away.
+//     On the same filesystem the user has deleted the volume, and the mount only warns. It also
+//     only warns without a record: after a release that kept none, or if the key's disk was full.
+//   - Without --data-dir, a user who has joined a cluster gets no new volume. Neither does root, if
+//     a user at hand has joined. Root only looks for names in that user's default state directory,
+//     and never uses the key.
+//
+// These checks never apply to a directory with data, so they lock nobody out of a volume.
+//
 // Holders of earlier releases start this program as a worker, and the reverse. So the hidden flags
 // stay, the holder's command line gains no flag, and the JSON of mountSettings only gains fields.
 package mountcmd

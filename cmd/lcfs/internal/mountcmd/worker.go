@@ -194,6 +194,7 @@ func takeOverMounts(cmd *cobra.Command, link *holder.Link) (*daemon.Server, erro
 		if err != nil {
 			return nil, cli.Fail("start the cluster in "+w.dataDir, err, "")
 		}
+		m.KeepLocation(w.dataDir) // the previous worker's release may keep no such record
 	}
 	s, err := daemon.Resume(ctx, w.daemonConfig(cluster, m))
 	if err != nil {
@@ -385,6 +386,7 @@ func (w *worker) joinOwnCluster(ctx context.Context, cluster *embedded.Cluster) 
 	}
 	if err == nil {
 		m.KeepDataDir(w.dataDir)
+		m.KeepLocation(w.dataDir)
 		_ = membership.KeepMountPoint(m.Dir, w.point) // a full disk must not prevent the mount
 	}
 	return m, err
