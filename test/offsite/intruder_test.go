@@ -84,8 +84,10 @@ func (o operator) wreckBucket(c *minio.Client) {
 		o.Must(f.Err)
 		_ = c.RemoveObject(ctx, "team", f.Key, minio.RemoveObjectOptions{VersionID: f.VersionID, GovernanceBypass: true})
 	}
+	// With a signed body, an empty file has chunks, and the server hangs up before the last one.
+	unsigned := minio.PutObjectOptions{DisableContentSha256: true}
 	for i, f := range all {
-		_, err := c.PutObject(ctx, "team", f.Key, bytes.NewReader(make([]byte, f.Size)), f.Size, minio.PutObjectOptions{})
+		_, err := c.PutObject(ctx, "team", f.Key, bytes.NewReader(make([]byte, f.Size)), f.Size, unsigned)
 		if o.Must(err); i%2 == 0 || !strings.Contains(f.Key, "/objects/") {
 			o.Must(c.RemoveObject(ctx, "team", f.Key, minio.RemoveObjectOptions{}))
 		}
