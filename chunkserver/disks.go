@@ -53,9 +53,9 @@ func (c *Config) prepareDisk(dir string, owner store.Owner) (store.Sick, error) 
 	isClosed := errors.Is(err, fs.ErrPermission)
 	switch {
 	case isEmpty && !c.hasOwnFilesystem(dir):
-		return missing("the directory is empty, and no disk of its own is mounted there"), nil
+		return missing("the directory is empty, and " + describeMount(dir)), nil
 	case isClosed && !c.hasOwnFilesystem(dir):
-		return missing("this user may not read the directory, and no disk of its own is mounted there"), nil
+		return missing("this user may not read the directory, and " + describeMount(dir)), nil
 	case isEmpty:
 		c.Log.Info("new disk", "disk", dir)
 		err = store.Format(dir, owner)

@@ -30,6 +30,12 @@
 //   - A disk that cannot be read, or whose VERSION or id is damaged, has failed.
 //   - A disk of another server, of a newer format, in use, or closed to this user stops the start.
 //
+// The mount table decides what is mounted, because a container gets even a bare mount point of its
+// host as a mount. A mount counts only if it shows the top of a filesystem, or the same folder of
+// one as at the last start with that disk. If the table or the note of that start is missing, or
+// the disks' notes differ, the server formats nothing. A start of 0.6 neither reads nor renews that
+// note. None of this concerns a directory that has the server's data.
+//
 // Two machines may each have some disks of one server. They are duplicates, like a copied
 // directory, and the leader gives keys to only one of them (control_duplicate.go). The masters
 // refuse a removed server by its name, whichever disk it starts from.

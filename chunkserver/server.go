@@ -145,7 +145,7 @@ func startServer(c Config, identity *pki.Identity, unusable map[string]store.Sic
 		c.Masters = known
 	}
 	// The identity comes last: a disk with the identity alone could not find the masters.
-	err = errors.Join(st.SaveNote(mastersFile, formatMasters(known)),
+	err = errors.Join(st.SaveNote(mastersFile, formatMasters(known)), saveMountRoots(st, c.Disks, unusable),
 		st.SaveNote(mountsFile, formatMountPoints(c.Disks, unusable)), identityOnDisks{st}.Save(identity))
 	if err != nil {
 		c.Log.Warn("cannot give the disks the server's identity", "err", err)

@@ -140,7 +140,7 @@ func (r *rig) awaitQuarantineInStatus(s *server) uint64 {
 
 // accountedFor matches the notes of a server, and the files that other checks cover.
 var accountedFor = regexp.MustCompile(
-	`^(VERSION|id|lock|fence|position|identity\.pem|masters|mounts|damage|pulse|disk-id|` +
+	`^(VERSION|id|lock|fence|position|identity\.pem|masters|mounts|mount-roots|damage|pulse|disk-id|` +
 		`index/..|chunks/../[^/]+|quarantine/[^/]+)$`)
 
 // awaitNoOtherFiles waits until a drive has only files that are accounted for. The servers empty

@@ -8,7 +8,7 @@
 //	fence                        note: highest (incarnation, term) obeyed, number of the start
 //	position                     note: last known position of the masters' log
 //	pulse                        note: a write that shows whether an idle disk hangs
-//	identity.pem masters mounts  notes of the caller
+//	identity.pem masters mount*  notes of the caller
 //	failed                       exists once the disk has failed, until a person deletes it;
 //	                             nothing new is written here, even after a restart
 //	foreign                      exists while this user cannot read some file here

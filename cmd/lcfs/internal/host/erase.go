@@ -29,7 +29,7 @@ var serverFiles = map[lcfs.Role]*regexp.Regexp{
 		`sync-log(-accept-loss)?|` +
 		`state\.db(\.new|\.closed|\.damaged)?|parted-[\d-]+\.backup(\.new)?|backups(/\.new|/[\d_.-]+Z\.backup)?|` +
 		`log(/vote(\.new)?|/(log|snapshots|damaged-[\d-]+)(/.+)?)?`),
-	lcfs.RoleChunkserver: matchPaths(`fence|position|mounts|failed|foreign|damage|pulse|disk-id|` +
+	lcfs.RoleChunkserver: matchPaths(`fence|position|mounts|mount-roots|failed|foreign|damage|pulse|disk-id|` +
 		`tmp(/[^/]+)?|index(/[\da-f]{2})?|` +
 		`(chunks(/[\da-f]{2})?|trash|quarantine)(/[\da-f-]+\.(chunk|leaves|shard|shardleaves))?`),
 }

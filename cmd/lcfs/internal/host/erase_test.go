@@ -23,7 +23,7 @@ func TestErase(t *testing.T) {
 	t.Chdir(t.TempDir())
 	foreign := []string{"disk/chunks/01/notes", "disk/photo", "outside/01-5.chunk"}
 	for _, path := range append([]string{"disk/id", "disk/VERSION", "disk/lock", "disk/masters.tmp-12", "disk/index/01",
-		"disk/disk-id",
+		"disk/disk-id", "disk/mount-roots",
 		"disk/chunks/01/01.chunk", "disk/chunks/02/02.shard", "disk/quarantine/02-5.shardleaves"}, foreign...) {
 		must(os.MkdirAll(filepath.Dir(path), 0o700))
 		must(os.WriteFile(path, fmt.Appendf(nil, "lcfs://%s/chunkserver/one\n", lcfs.ClusterID{1}), 0o600))
