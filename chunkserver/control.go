@@ -179,6 +179,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	// Run waits for these goroutines, but this stream does not: an order may hang on its disk. The
 	// next leader gets no report of that order, and repeats it.
 	running := &c.s.running
+	c.s.endStream.Store(&cancel)
 	running.Go(func() {
 		defer cancel() // run may be blocked on a report that will never be sent
 		c.runSender(ctx)
@@ -439,6 +440,8 @@ func (s *Server) executeOrder(ctx context.Context, o *wire.Order) (*wire.Report,
 		q := b.Quarantine
 		s.store.Quarantine(lcfs.ChunkID(q.Chunk), lcfs.Epoch(q.Epoch))
 		return &wire.Report{Body: &wire.Report_Erased{Erased: &wire.Erased{Chunk: q.Chunk, Epoch: q.Epoch}}}, nil
+	case *wire.Order_Reinstate:
+		return s.reinstateReplicas(ctx, b.Reinstate), nil
 	case *wire.Order_Copy:
 		r := finalized(b.Copy.Chunk, b.Copy.Epoch, b.Copy.Length, b.Copy.Root)
 		r.GetFinalized().Grown = b.Copy.Grow

@@ -5,6 +5,7 @@ import (
 
 	"lcfs/chunkserver/internal/store"
 	"lcfs/pkg/erasure"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
 )
@@ -15,13 +16,17 @@ const (
 )
 
 // reportReplicas reports this server's replicas to a new leader: as sums over ranges of chunk ids
-// if the leader supports that, and otherwise one by one.
+// if the leader supports that, and otherwise one by one. It offers those in quarantine first,
+// and goes on with that until ctx ends.
 func (c *controlStream) reportReplicas(ctx context.Context, a *wire.Attached) {
+	told := &offers{chunks: map[lcfs.ChunkID]bool{}}
+	c.offerQuarantine(ctx, told)
 	if a.Ranges {
 		c.reportRangeSums(ctx)
 	} else {
 		c.reportInventory(ctx, nil)
 	}
+	c.keepOffering(ctx, told)
 }
 
 // reportRangeSums reports, for each range, the number of replicas and a checksum over the finalized

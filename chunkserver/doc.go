@@ -16,6 +16,10 @@
 // copy_shards.go); the server's own earlier replica is the first source. Reads name offsets in the
 // chunk, whatever the replica is; only parity has a request of its own.
 //
+// The server offers the leader each chunk in its quarantine, and reinstates a replica from there on
+// the leader's order (control_reinstate.go). A new inventory then tells the leader what has come
+// back.
+//
 // # Disks
 //
 // A server starts with any of its disks, in any order. Each disk has the server's identity and the

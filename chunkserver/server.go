@@ -59,6 +59,8 @@ type Server struct {
 	copying  sync.Map // chunks that are being copied
 	doubted  sync.Map // each *store.Replica whose check waits until its chunk is closed
 	counts   dataCounters
+	// endStream ends the newest control stream.
+	endStream atomic.Pointer[context.CancelFunc]
 	// oldestChecks has the time.Time of each disk, by its directory, as of its last scrub.
 	oldestChecks sync.Map
 	latency      diskLatency

@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -354,7 +353,7 @@ func (r *Replica) quarantineIfLonger(old *Replica, length uint32) error {
 	if old.IsShard() { // its bytes mean nothing without its leaves
 		files = append(files, old.leavesFile())
 	}
-	stamp := fmt.Sprintf("%s-%d", r.ID, time.Now().Unix())
+	stamp := old.disk().newQuarantineStamp(r.ID)
 	for _, from := range files {
 		err := os.Link(from, old.disk().path("quarantine", stamp+filepath.Ext(from)))
 		if err != nil && !errors.Is(err, os.ErrExist) {

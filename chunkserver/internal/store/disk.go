@@ -160,6 +160,7 @@ type disk struct {
 
 	quarantined  atomic.Int64 // bytes in the folder quarantine
 	quarantining wait.Mutex   // held while a replica enters or leaves that folder
+	listed       atomic.Pointer[quarantineList]
 
 	emptying        sync.Mutex  // held while the trash is emptied
 	making          sync.Mutex  // held until a new directory below chunks is durable

@@ -16,7 +16,7 @@
 //	chunks/ef/0123456789abcdef.leaves   state, epoch, length, root and, once finalized, the leaves
 //	chunks/ef/0123456789abcdef.shard, .shardleaves    the same for a shard
 //	index/ef                     the heads of the .leaves and .shardleaves files in chunks/ef
-//	tmp/ trash/ quarantine/      copies in progress; erased replicas; files for inspection
+//	tmp/ trash/ quarantine/      copies in progress; erased replicas; replicas out of use
 //
 // Invariants: the bytes below a replica's length never change, except that Finalize writes redo
 // first. A Writing replica keeps one *os.File from its creation on, so that its sync sees every
@@ -34,9 +34,22 @@
 //   - The number of a start is new whichever disks it has, as it includes the time and a random
 //     part. A leader must commit that number before it gives orders, which a past leader cannot.
 //
-// A replica leaves quarantine only for a newer one in this store that has all its bytes, and that
-// was just verified (quarantine.go). Any other file there may be the last copy after a restore of
-// the masters.
+// The store erases a replica in quarantine only for a newer one in this store that has all its
+// bytes, and that was just verified (quarantine.go). Any other file there may be the last copy
+// after a restore of the masters.
+//
+// Reinstate puts such a replica back into use, for a chunk that the leader lacks (reinstate.go).
+// The replica must fit: it has the chunk's header, and either its root or enough bytes.
+//
+//   - If the store has no replica that fits, Reinstate reads no bytes, so a large restore takes no
+//     hours. As with a disk that returns, readers and an early scrub compare the bytes with the
+//     root. Even a damaged replica may have the last copy of some leaves.
+//   - A replica in use that fits gives way only to one that was just read and has the root, and
+//     only if it lacks the root itself, or is a shard beside a whole replica. So each reinstatement
+//     is a gain, and a repeated one changes nothing. The replica that gives way goes into
+//     quarantine.
+//   - A crash leaves the files in quarantine, in use, or in both places.
+//   - A whole replica needs no leaves; a copy keeps a longer one without them. A shard needs them.
 //
 // A store has one replica of a chunk: whole, or a shard (shard.go). Only a Copy makes a shard, or
 // changes the form. Length, root and leaves of a shard are those of its chunk; Size is that of its

@@ -85,6 +85,9 @@ func (s *Store) loadDisk(d *disk) {
 	if isClosed(s.stop) {
 		return
 	}
+	if d.lock != nil {
+		s.listQuarantine(d)
+	}
 	s.cfg.Log.Info("disk loaded", "disk", d.dir, "read", d.read.Load(), "dur", time.Since(began))
 	if s.loading.Add(-1) == 0 {
 		close(s.loaded)

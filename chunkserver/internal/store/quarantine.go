@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,8 +24,7 @@ var (
 	errNotAsItsRoot = errors.New("the replica does not have its root")
 )
 
-// Quarantine takes a replica out of use, if it is here, and keeps its files for a person to
-// inspect.
+// Quarantine takes a replica out of use, if it is here, and keeps its files for Reinstate.
 func (s *Store) Quarantine(id lcfs.ChunkID, epoch lcfs.Epoch) {
 	r, err := s.Get(id)
 	if err != nil || r.Epoch != epoch {
@@ -43,11 +43,24 @@ func (s *Store) quarantine(d *disk, id lcfs.ChunkID, files extensions, why error
 	s.cfg.Log.Error("chunk put into quarantine", "chunk", id, "disk", d.dir, "err", why)
 	d.quarantining.Lock()
 	defer d.quarantining.Unlock()
-	stamp := fmt.Sprintf("%s-%d", id, time.Now().Unix())
+	stamp := d.newQuarantineStamp(id)
 	for _, ext := range []string{files.data, files.leaves} {
 		from := d.filePath(id, ext)
 		if err := os.Rename(from, d.path("quarantine", stamp+ext)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			s.cfg.Log.Error("quarantine", "path", from, "err", err)
+		}
+	}
+}
+
+// newQuarantineStamp returns a name without extension that no file in quarantine has.
+func (d *disk) newQuarantineStamp(id lcfs.ChunkID) string {
+	for at := time.Now().Unix(); ; at++ {
+		stamp := fmt.Sprintf("%s-%d", id, at)
+		if !slices.ContainsFunc([]string{chunkExt, leavesExt, shardExt, shardLeavesExt}, func(ext string) bool {
+			_, err := os.Lstat(d.path("quarantine", stamp+ext))
+			return err == nil
+		}) {
+			return stamp
 		}
 	}
 }
@@ -79,7 +92,7 @@ func (s *Store) watchQuarantine(d *disk) {
 // reviewQuarantine counts the bytes in a disk's quarantine, and then erases superseded replicas for
 // up to quarantineRound.
 func (s *Store) reviewQuarantine(d *disk) {
-	files, _ := os.ReadDir(d.path("quarantine")) // watchDisk reports a disk that cannot be read
+	files := s.listQuarantine(d)
 	var bytes int64
 	for _, f := range files {
 		bytes += bytesOnDisk(d.path("quarantine", f.Name()))

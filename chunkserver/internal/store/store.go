@@ -64,6 +64,8 @@ type Store struct {
 	loaded  chan struct{}
 	// settled counts the replicas that loading has read in order to end a replacement.
 	settled atomic.Int32
+	// listings counts how often a disk's quarantine was listed.
+	listings atomic.Uint64
 	// toCheck queues the replicas on which a read has failed.
 	toCheck chan *Replica
 	// maxOpen is how many files of finalized replicas stay open for reading.

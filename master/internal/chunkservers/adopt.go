@@ -33,7 +33,7 @@ func (c *Stream) adoptReplicas(d *differences) bool {
 					delete(d.successors, id)
 					c.all.repair.CheckSoon(id)
 				} else if h.origin != nil {
-					if k := c.all.readChunk(id); h.isStray(&k, c.id) {
+					if k := c.all.readChunk(id); h.isStray(&k, c.id) && c.all.mayNeedShard(&k, h) {
 						strays[id] = h
 						delete(found, id)
 					}

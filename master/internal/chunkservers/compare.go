@@ -102,13 +102,16 @@ func (i *inventory) eachChunk(ranges []uint64, f func(*state.Chunk)) {
 	}
 }
 
-// resolveDifferences adopts and completes replicas, opens the stream for orders, marks missing
-// replicas STALE and has the server quarantine unknown replicas. If the server has lost bytes for
-// which it had given a receipt, it must read back all its other replicas. If the stream ends
-// meanwhile, the next inventory does the rest.
+// resolveDifferences adopts, reinstates and completes replicas, opens the stream for orders, marks
+// missing replicas STALE and has the server quarantine unknown replicas. If the server has lost
+// bytes for which it had given a receipt, it must read back all its other replicas. If the stream
+// ends meanwhile, the next inventory does the rest.
 func (i *inventory) resolveDifferences(d *differences) {
 	all := i.c.all
 	if d == nil || !i.c.adoptReplicas(d) {
+		return
+	}
+	if d = i.reinstateMissing(d); d == nil {
 		return
 	}
 	for id, epoch := range d.incomplete { // before the orders of repair, as a chunk has only one
@@ -149,14 +152,13 @@ func (i *inventory) resolveDifferences(d *differences) {
 			delete(d.unknown, id)
 		}
 	}
-	for id, h := range d.unknown {
-		if !i.c.quarantineReplica(id, h) {
-			return
-		}
+	if !i.c.quarantineUnlessLacking(d.unknown) {
+		return
 	}
 	all.mu.Lock()
 	i.c.settled = true
 	all.mu.Unlock()
+	all.term.Go(func() { i.c.watchOffers(d.unknown) })
 	i.c.rescueStrays()
 }
 
@@ -255,7 +257,7 @@ func (all *Servers) readChunk(id lcfs.ChunkID) (c state.Chunk) {
 //
 // A returned replica becomes STALE: it serves reads, and is mended or trimmed as the chunk needs
 // it. One of an earlier incarnation is always copied, because its erasure would put it into
-// quarantine.
+// quarantine. So is a stray that has grown, because its chunk waits for that copy.
 func (c *Stream) reuseReplica(k *state.Chunk, h heldReplica) bool {
 	all := c.all
 	isWhole := k.State == state.ChunkClosed && h.shard == erasure.Whole && h.length >= k.Length
@@ -270,7 +272,7 @@ func (c *Stream) reuseReplica(k *state.Chunk, h heldReplica) bool {
 		return false
 	}
 	placed := all.readChunk(k.ID)
-	isReturned := !state.BeforeIncarnation(h.epoch, all.term.Cluster().Incarnation)
+	isReturned := h.origin == nil && !state.BeforeIncarnation(h.epoch, all.term.Cluster().Incarnation)
 	if r := placed.Replica(c.id); r != nil && isReturned {
 		// if this fails, the replica is copied
 		_, _ = all.term.Propose(&state.MarkStale{Chunk: k.ID, Server: c.id, Epoch: r.Epoch})

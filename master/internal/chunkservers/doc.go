@@ -32,6 +32,28 @@
 // need it (strays.go). A replica that is not adopted may have a later epoch than the row. The order
 // to erase the row's replica then erases this successor, unless it is longer than the chunk.
 //
+// # Replicas in quarantine
+//
+// A server offers each chunk in its quarantine. The leader reinstates an offered chunk whenever it
+// lacks the chunk: the intact replicas on live servers do not give it (reinstate.go). It also
+// reinstates a replica that an inventory misses, before it marks anything; so the right backup
+// after a wrong one needs no repair. The leader then compares those ranges again. Once the server
+// takes orders, the leader ends the stream instead. The new inventory shows the replica like one on
+// a disk that has returned, and the rules above apply.
+//
+//   - No replica cycles. The leader quarantines no replica of a chunk that it lacks, and a server
+//     replaces a replica only by a better one. A damaged replica stays in use as STALE until the
+//     chunk is whole, and then nothing reinstates it.
+//   - Nothing is stored. After a crash or a lost message, the next stream offers all chunks again.
+//     A repeated order changes nothing. A server that finishes an order after the end of its stream
+//     ends its next stream, too.
+//   - An offer may be outdated or false, and so may an answer. That costs an order, or the stream.
+//     A server that does not answer delays only its own first orders, by orderLife.
+//   - A server of 0.6 offers nothing, and a leader of 0.6 ignores offers. The files that 0.6 has
+//     left in quarantine need no change.
+//   - A server has one replica of a chunk in use. So its quarantine adds no second shard, and two
+//     damaged replicas on one server do not mend each other.
+//
 // # Invariants
 //
 //   - A server gets no orders before its inventory is compared: orders would change the replicas
@@ -88,7 +110,8 @@
 //
 // Each stream has a reader and a writer goroutine, which end with it. Nothing waits for a server
 // that does not read: that server loses its stream. A third goroutine per stream compares the
-// inventory and then looks after the strays; only a few comparisons run at a time.
+// inventory and then looks after the strays; only a few comparisons run at a time. A fourth one
+// watches the offers, which have a lock of their own.
 //
 // Servers.mu guards the servers' records and the orders and strays of their streams. It is held for
 // a few map operations, never while reading the state or calling an interface. Each follower has

@@ -55,7 +55,7 @@ type heldReplica struct {
 	length uint32
 	state  meta.HeldState
 	shard  erasure.Shard
-	origin *shardOrigin // only of a valid shard from an earlier incarnation
+	origin *shardOrigin // only of a valid shard
 }
 
 // shardOrigin describes the chunk from which a shard was made. The state may not know it any more.
@@ -73,13 +73,12 @@ func (o shardOrigin) isCompatibleWith(other shardOrigin) bool {
 	return o.length == other.length && o.code == other.code && (o.root == other.root || o.root == lcfs.Hash{})
 }
 
-// parseHeldReplica reads a replica of an inventory. incarnation is the cluster's.
-func parseHeldReplica(w *wire.Held, incarnation uint16) heldReplica {
+// parseHeldReplica reads a replica of an inventory.
+func parseHeldReplica(w *wire.Held) heldReplica {
 	h := heldReplica{epoch: lcfs.Epoch(w.Epoch), root: rootPrefix(w.Root), length: w.Length,
 		state: meta.HeldState(w.State), shard: erasure.Shard(min(w.Shard, erasure.MaxShards+1))}
 	code := w.Code.Erasure(w.Length)
-	if h.shard == erasure.Whole || h.shard > code.Shards() || !state.BeforeIncarnation(h.epoch, incarnation) ||
-		len(w.Code.Roots) != int(code.Parity) {
+	if h.shard == erasure.Whole || h.shard > code.Shards() || len(w.Code.Roots) != int(code.Parity) {
 		return h
 	}
 	h.origin = &shardOrigin{length: w.Length, code: state.Code{Code: code}}
@@ -100,7 +99,7 @@ func rootPrefix(root []byte) uint64 {
 // addReplicas receives a page of replicas. Kind Limit: the server lists more than maxInventory.
 func (i *inventory) addReplicas(page *wire.Inventory) error {
 	for _, h := range page.Replicas {
-		i.held[lcfs.ChunkID(h.Chunk)] = parseHeldReplica(h, i.c.all.term.Cluster().Incarnation)
+		i.held[lcfs.ChunkID(h.Chunk)] = parseHeldReplica(h)
 	}
 	if len(i.held) > maxInventory {
 		return lcfs.Errorf("read inventory", lcfs.Limit, "more than %d replicas", maxInventory)
@@ -151,10 +150,15 @@ func (i *inventory) compareAll(found map[lcfs.ChunkID]heldReplica) *differences 
 
 // compareRanges compares the ranges that differ. It returns nil if the stream has ended.
 func (i *inventory) compareRanges() *differences {
-	d := newDifferences()
 	if !i.runThrottled(i.dropMatchingRanges) {
 		return nil
 	}
+	return i.compareReplicas()
+}
+
+// compareReplicas compares the replicas in i.ranges. It returns nil if the stream has ended.
+func (i *inventory) compareReplicas() *differences {
+	d := newDifferences()
 	for left := slices.Sorted(maps.Keys(i.ranges)); len(left) > 0; {
 		n, replicas := 1, uint64(i.ranges[left[0]].replicas)
 		for n < len(left) && replicas+uint64(i.ranges[left[n]].replicas) <= maxAsked {

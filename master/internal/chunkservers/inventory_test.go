@@ -152,7 +152,7 @@ func (o *fakeServer) compare(t testing.TB, now *term.Term, whole bool) (d *diffe
 	if whole {
 		found := map[lcfs.ChunkID]heldReplica{}
 		for id, h := range o.held {
-			found[id] = parseHeldReplica(h, now.Cluster().Incarnation)
+			found[id] = parseHeldReplica(h)
 		}
 		d = i.compareAll(found)
 	} else {

@@ -148,17 +148,17 @@ func TestInventoryOfShards(t *testing.T) {
 func TestStraysStay(t *testing.T) {
 	c, k := newStream(t), codedChunk()
 	w := &wire.Held{Epoch: 1<<48 + 1, Length: k.Length, Root: k.Root[:], Shard: 1, Code: codeToWire(k.Code)}
-	if parseHeldReplica(w, 1).origin != nil || parseHeldReplica(w, 2).isStray(k, me) {
-		t.Error("a shard of this incarnation, or the row's own shard, is a stray")
+	if parseHeldReplica(w).isStray(k, me) {
+		t.Error("the row's own shard is a stray")
 	}
-	if w.Code.Parity = 2; parseHeldReplica(w, 2).origin != nil {
+	if w.Code.Parity = 2; parseHeldReplica(w).origin != nil {
 		t.Error("a code without all its roots counts")
 	}
 	w.Code.Roots = append(w.Code.Roots, k.Root[:])
-	if c.strays = map[lcfs.ChunkID]heldReplica{k.ID: parseHeldReplica(w, 2)}; !c.strays[k.ID].isStray(k, me) {
+	if c.strays = map[lcfs.ChunkID]heldReplica{k.ID: parseHeldReplica(w)}; !c.strays[k.ID].isStray(k, me) {
 		t.Error("a shard of another code is no stray")
 	}
-	if w.Root = nil; !parseHeldReplica(w, 2).isStray(k, "unknown") {
+	if w.Root = nil; !parseHeldReplica(w).isStray(k, "unknown") {
 		t.Error("a damaged shard is no stray")
 	}
 	c.Copy(k, state.Replica{Server: me, Epoch: 8, Shard: 1}, nil, "")

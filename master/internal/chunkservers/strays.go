@@ -12,9 +12,9 @@ import (
 
 // A stray is a shard from before a restore of the masters that its chunk's row cannot name. The
 // chunk was open in the backup and has grown since, or the row has another code, or the shard is
-// damaged. Strays may be all that is left of the chunk. So they stay where they are until the row
-// has replicas that give the chunk. If it has none, one stray grows into a whole replica, from
-// which repair makes the others.
+// damaged. An outdated shard of a chunk that the leader lacks is a stray, too. Strays may be all
+// that is left of the chunk. So they stay where they are until the row has replicas that give the
+// chunk. If it has none, one stray grows into a whole replica, from which repair makes the others.
 
 const (
 	strayEvery = time.Second // least pause between two passes over a server's strays
@@ -28,6 +28,11 @@ func (h heldReplica) isStray(k *state.Chunk, server lcfs.ServerID) bool {
 	named := r != nil && r.Shard == h.shard && h.origin.isCompatibleWith(originOf(k))
 	return k.State == state.ChunkClosed && !named &&
 		(h.length > k.Length || h.origin.isCompatibleWith(shardOrigin{k.Length, k.Root, h.origin.code}))
+}
+
+// mayNeedShard reports whether a shard that the row does not name is more than an outdated one.
+func (all *Servers) mayNeedShard(k *state.Chunk, h heldReplica) bool {
+	return state.BeforeIncarnation(h.epoch, all.term.Cluster().Incarnation) || all.lacksChunk(k)
 }
 
 // HasStray reports whether the server has a stray of a chunk.

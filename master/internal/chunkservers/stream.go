@@ -33,6 +33,7 @@ type Stream struct {
 	ended   <-chan struct{}
 	toSend  chan *wire.Order
 	keysDue chan struct{} // signals the writer to call pushKeys now
+	offers  *offers
 
 	// Guarded by Servers.mu.
 	refused []lcfs.SessionID // ended sessions that the server has not been told of
@@ -55,7 +56,7 @@ func (all *Servers) Serve(stream grpc.BidiStreamingServer[wire.Report, wire.Orde
 	defer cancel()
 	c := &Stream{all: all, id: id, since: time.Now(), cancel: cancel, ended: ctx.Done(),
 		toSend:  make(chan *wire.Order, maxToSend),
-		keysDue: make(chan struct{}, 1), orders: map[lcfs.ChunkID]*order{}}
+		keysDue: make(chan struct{}, 1), orders: map[lcfs.ChunkID]*order{}, offers: newOffers()}
 	applied, err := c.attach(stream.Context(), a)
 	if err != nil {
 		return err
@@ -263,6 +264,10 @@ func (c *Stream) receiveLoop(stream grpc.BidiStreamingServer[wire.Report, wire.O
 			err = inventory.addRanges(b.HeldRanges)
 		case *wire.Report_Inventory:
 			err = inventory.addReplicas(b.Inventory)
+		case *wire.Report_Offer:
+			c.offers.add(b.Offer)
+		case *wire.Report_Reinstated:
+			c.offers.noteAnswer(b.Reinstated)
 		case *wire.Report_Usage:
 			c.all.findings.put(witness{name: string(c.id)}, b.Usage.GetUnreached())
 		default:

@@ -36,7 +36,8 @@ type diagnosis struct {
 	restoredAtRisk   int      // restored snapshots that hold the room of nearly full disks
 	idleProtection   string   // see findIdleProtection
 
-	wasFilling *fillingMemory
+	wasFilling  *fillingMemory
+	hasGoneBack bool // the masters have ever been restored, or lost changes
 
 	minReplicas    int                // the setting
 	acceptsTwo     bool               // see clustersetting.TwoMasters

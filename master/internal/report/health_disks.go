@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"slices"
 
 	"lcfs/internal/status"
 	"lcfs/internal/units"
@@ -41,9 +42,14 @@ func describeDamagingDisks(c *status.Chunkserver) (out []status.Reason) {
 // describeQuarantine names the files that a chunkserver has set aside, and says when they may go.
 func (d *diagnosis) describeQuarantine(c *status.Chunkserver) status.Reason {
 	remedy := "keep them until all chunks have their replicas again: they may be the last copy"
-	if !d.Chunks.Unknown && d.Chunks.Healthy == d.Chunks.Total {
-		remedy = "delete the files in the folder quarantine of its disks, unless you miss files since a restore " +
-			"of the masters"
+	hasSavedState := slices.ContainsFunc(d.Masters, func(m status.Master) bool { return m.Kept != "" })
+	switch {
+	case d.Chunks.Unknown || d.Chunks.Healthy != d.Chunks.Total:
+	case d.hasGoneBack || hasSavedState:
+		remedy = "keep them while you may want a later state of the masters, such as a newer backup: " +
+			"they have its data; see 'The quarantine' in docs/reference/repair.md"
+	default:
+		remedy = "delete the files in the folder quarantine of its disks, once 'lcfs scrub' has found no damage"
 	}
 	return newReason(c.ID, status.Healthy,
 		fmt.Sprintf("%s has %s of replicas in quarantine, which the cluster does not use", c.ID, status.Size(c.Quarantined)), remedy)
