@@ -64,6 +64,9 @@
 // back in one of several ways (sites_return_test.go). Its masters must confirm no write if they can
 // reach the successor, refuse the successor's members if they cannot, and stay stopped for good.
 //
+// In backups_test.go, the operator restores several backups in a wrong order, and works with some
+// of them. Each restore must give all files of its backup, with what the quarantines hold.
+//
 // A seed determines all random choices, but not the order in which goroutines run. So a failing
 // seed may need several runs to fail again.
 package sim
