@@ -116,6 +116,9 @@ type Chunks struct {
 	Healthy         uint64   `json:"healthy"`
 	UnderReplicated uint64   `json:"under_replicated"`
 	Damaged         uint64   `json:"damaged"` // on all replicas
+	// Raised is the part of UnderReplicated that only wants more replicas than before. These chunks
+	// do not count in the health, as their repair is not overdue.
+	Raised uint64 `json:"raised,omitempty"`
 	// Unknown says that the live replicas cannot be counted now. ByReplicas is empty then,
 	// and Healthy is 0; UnderReplicated has the last known number.
 	Unknown bool `json:"unknown"`

@@ -29,7 +29,7 @@ func (r *rig) readStatus() (*status.Cluster, error) {
 	if r.away != "" && asked.Sub(r.awaySince) > noticeWithin && !r.stalledSince(r.awaySince) {
 		r.Fatalf("the status says HEALTHY, but %s has ended %v ago:\n%s", r.away, asked.Sub(r.awaySince), out)
 	}
-	if countVoters(s) == 2 || s.Chunks.UnderReplicated > countOutdatedWishes(s) {
+	if countVoters(s) == 2 || s.Chunks.UnderReplicated > s.Chunks.Raised+countOutdatedWishes(s) {
 		r.Fatalf("the status says HEALTHY, but it lacks a master or a copy:\n%s", out)
 	}
 	return s, nil
@@ -102,7 +102,7 @@ func (r *rig) awaitSpare() {
 // be settled.
 func (r *rig) checkHealth(paths []string) {
 	r.closeChunks() // an open chunk gets further replicas only after a minute
-	r.awaitStatus("HEALTHY", func(s *status.Cluster) bool { return s.Health == status.Healthy })
+	r.awaitStatus("HEALTHY", func(s *status.Cluster) bool { return s.Health == status.Healthy && s.Chunks.Raised == 0 })
 	m, began := r.now(), time.Now()
 	for _, path := range paths {
 		chunk, copies, err := r.findThinnest(filepath.Join(r.Mounts[0], path), 0, len(m.files[path].content))

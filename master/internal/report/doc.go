@@ -19,6 +19,11 @@
 // has to act, and the hint ends once they have. Each alert in deploy/monitoring has such a reason,
 // or an exception in TestAlertsCallForHelp.
 //
+// A chunk that has lost a replica, or was opened with too few, counts in the health at once. A
+// chunk that only wants more replicas than before is a hint until its repair is overdue (see
+// state.View.IsRaised). Otherwise a job that moves files between projects would keep the cluster AT
+// RISK, and hide real trouble. A leader of 0.6 counts all such chunks at once.
+//
 // Findings about a further volume are notes, and never change the health (volumes_notes.go).
 // Confine cuts a status down to what the members of one volume may see (volumes.go).
 //

@@ -9,6 +9,7 @@ import (
 	"lcfs/internal/status"
 	"lcfs/internal/units"
 	"lcfs/master/internal/replicas"
+	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 )
@@ -25,6 +26,7 @@ type diagnosis struct {
 	self      lcfs.ServerID // the leader
 	termAge   time.Duration
 	backlog   *replicas.Backlog
+	raised    state.Tally     // see state.View.CountRaised
 	replacing bool            // the cluster's authority is being replaced
 	fullOn    time.Time       // when the chunkservers' disks will be full; zero: not soon
 	rollback  []status.Reason // about changes that the masters have lost
@@ -92,7 +94,11 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 		add(status.Unavailable, remedyForLostChunks+"; 'lcfs verify MOUNTPOINT' names the files",
 			"%s %s", units.Count(lost, "chunk"), words.lost)
 	}
-	last, few := d.countUnderReplicated()
+	last, few, raised := d.countUnderReplicated()
+	if raised > 0 {
+		add(status.Healthy, "wait until the cluster has made them",
+			"further replicas of %s are due, after a move or a new setting", units.Count(raised, "chunk"))
+	}
 	if last > 0 {
 		add(status.AtRisk, words.wait, "%s %s", units.Count(last, "chunk"), words.last)
 	}
@@ -118,18 +124,20 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 }
 
 // countUnderReplicated counts the chunks with fewer replicas than they want and could have: those
-// with one replica, and those with more.
-func (d *diagnosis) countUnderReplicated() (last, few uint64) {
+// with one replica, those with more, and apart from both the raised chunks.
+func (d *diagnosis) countUnderReplicated() (last, few, raised uint64) {
 	for _, g := range d.Chunks.ByWanted() {
 		for live := 1; live < min(g.Wanted, d.countLiveChunkservers()); live++ {
+			excused := d.raised.ByWanted[g.Wanted][live]
+			raised += excused
 			if live == 1 {
-				last += g.ByReplicas[live]
+				last += g.ByReplicas[live] - excused
 			} else {
-				few += g.ByReplicas[live]
+				few += g.ByReplicas[live] - excused
 			}
 		}
 	}
-	return last, few
+	return last, few, raised
 }
 
 // checkProjectReplicas reports chunks whose projects want more replicas than there are

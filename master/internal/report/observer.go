@@ -119,7 +119,7 @@ func sumDiskSpace(s *status.Cluster, private bool) (r events.Room) {
 		}
 	}
 	if !private {
-		r.Missing = s.Chunks.UnderReplicated
+		r.Missing = s.Chunks.UnderReplicated - s.Chunks.Raised
 	}
 	return r
 }

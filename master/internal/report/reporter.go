@@ -112,17 +112,13 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	s.Mounts, s.Projects, s.Volumes = mounts, projects, volumes
 	var n state.Counters
 	var saved int64
-	var tally state.Tally
+	var tally, raised state.Tally
 	var rows []state.Server
-	firstNew := map[lcfs.ServerID]lcfs.ChunkID{}
-	for id, server := range r.Servers.ListServers() {
-		if server.Here {
-			firstNew[id] = server.FirstNew
-		}
-	}
+	firstNew, now := r.findFirstNewChunks(), r.Term.Now()
 	r.Term.View(func(v *state.View) {
 		n, tally, rows, s.Snapshots = v.Counters(), v.ExpectedTally(firstNew), v.Servers(), sumSnapshots(v)
 		saved, _ = v.SavedBytes()
+		raised = v.CountRaised(now)
 		s.ServerClients = access.ListServerClients(v)
 		s.Offsite = ListDestinations(v, time.Now())
 	})
@@ -131,7 +127,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	backlog := r.Replicas.Backlog()
 	s.Backups.LostChunks = backlog.Fileless.SubtractHeld(&tally)
 	s.Chunks = countChunks(&tally, r.Term.Cluster().Settings.Replicas)
-	s.Chunks.Damaged = uint64(r.Replicas.Damaged())
+	s.Chunks.Damaged, s.Chunks.Raised = uint64(r.Replicas.Damaged()), limitRaised(&raised, &tally)
 	s.Coding = r.Replicas.Coding()
 	r.addRepair(s, backlog)
 	r.Self.NameServers(s, r.Term.Hosts())
@@ -152,7 +148,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term, &s.Coding),
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(), firstRoom: r.addFirstRoom(s),
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower,
-		wasFilling: &r.filling, self: r.Self.ID, termAge: r.Term.Now().Sub(r.Term.Began)}
+		wasFilling: &r.filling, self: r.Self.ID, termAge: now.Sub(r.Term.Began), raised: raised}
 	d.hasGoneBack = r.Term.Cluster().Incarnation > 1
 	stored, _ := r.Term.State.Size()
 	d.firstRoom = append(d.firstRoom, checkCeiling(stored, r.Capacity.Ceiling())...)
@@ -175,6 +171,17 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	s.Reasons = append(s.Reasons, r.checkOpenVolume()...)
 	hideUnconfirmedCounts(s)
 	return s
+}
+
+// findFirstNewChunks returns FirstNew of each chunkserver that is here.
+func (r *Reporter) findFirstNewChunks() map[lcfs.ServerID]lcfs.ChunkID {
+	firstNew := map[lcfs.ServerID]lcfs.ChunkID{}
+	for id, server := range r.Servers.ListServers() {
+		if server.Here {
+			firstNew[id] = server.FirstNew
+		}
+	}
+	return firstNew
 }
 
 // countYieldedSnapshots counts the snapshots that have lately gone early. Of an earlier leader's,
@@ -238,6 +245,18 @@ func countChunks(n *state.Tally, wanted uint8) status.Chunks {
 		}
 	}
 	return c
+}
+
+// limitRaised makes raised a part of all, which is an estimate just after a server's death. It
+// returns the number of the raised chunks.
+func limitRaised(raised, all *state.Tally) (sum uint64) {
+	for wanted, levels := range all.ByWanted {
+		for level, n := range levels {
+			raised.ByWanted[wanted][level] = min(n, raised.ByWanted[wanted][level])
+			sum += raised.ByWanted[wanted][level]
+		}
+	}
+	return sum
 }
 
 func sumSnapshots(v *state.View) (s status.Snapshots) {

@@ -193,6 +193,7 @@ func (t *tx) putSettings(s Settings) *Result {
 		return refuseCommand(lcfs.Invalid, outOfRange)
 	}
 	c, _ := t.cluster()
+	t.m.raised.noteSettings(c.Settings, s, t.now)
 	c.Settings = s
 	t.putRecord(tableKey(tCluster), &c)
 	return &Result{}

@@ -108,6 +108,7 @@ func (cs *chunkSet) saveChunk(c *Chunk) {
 	if c.State != old.State || !slices.Equal(c.Replicas, old.Replicas) || c.Rule() != old.Rule() {
 		cs.countByMargin(&old, -1)
 		cs.countByMargin(c, 1)
+		cs.noteRaiseOrLoss(&old, c, cs.marginLevel(&old, ""), cs.marginLevel(c, ""))
 		cs.updateIndexes(&old, c)
 		if cs.isIndexed(c.ID) {
 			cs.reindexReplicas(&old, c)

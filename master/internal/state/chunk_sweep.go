@@ -230,6 +230,7 @@ func (t sweeper) relevelAfterTransition(c *Chunk, s lcfs.ServerID) {
 	}
 	t.countAtLevel(c, was, -1)
 	t.countAtLevel(c, is, 1)
+	t.noteRaiseOrLoss(c, c, was, is)
 }
 
 // isServerAliveFor reports whether a server counts as alive for a chunk.

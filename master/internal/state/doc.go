@@ -104,6 +104,11 @@
 // until Sweep is done, so no trim rests on an outdated number. A file that moves takes its extents
 // into the stakes of its new project, and leaves those of the snapshots behind.
 //
+// A chunk is raised if it had the replicas that it wanted, now wants more, and has lost none since
+// (chunk_raised.go). It stops being raised after RaiseGrace. Only memory has this knowledge, and it
+// serves only the status. So a restart, a raft snapshot or too many such chunks make a chunk count
+// early, and never late.
+//
 // # Volumes
 //
 // Each range of inode numbers, each chunk and each project belongs to one volume, for ever. A

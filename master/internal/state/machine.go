@@ -71,6 +71,7 @@ type Machine struct {
 	recent    recentWindows   // guarded by mu
 	checksums recentChecksums // guarded by mu
 	written   bytesWritten    // guarded by mu
+	raised    raisedChunks    // guarded by mu
 
 	saved      uint64 // guarded by mu: Applied as of the store
 	stored     int64  // guarded by mu: bytes of the store's pages in use
@@ -155,7 +156,7 @@ func (m *Machine) useStore(s store) error {
 	m.store, m.totals, m.kept = s, next, next.Applied
 	m.saved, m.stored = next.Applied, s.Used()
 	m.gens = []*generation{newGeneration()}
-	m.checksums = recentChecksums{}
+	m.checksums, m.raised = recentChecksums{}, raisedChunks{}
 	m.checksums.add(StateChecksum{next.Applied, next.Sum})
 	m.flushes++
 	m.servers.Store(nil)

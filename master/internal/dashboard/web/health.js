@@ -10,8 +10,9 @@ const left = (size, seconds) => (size ? `, ${bytes(size)}` : "") + (seconds ? `,
 // hasShards reports whether counting replicas would mislead, as status.Coding.HasShards does. An older leader has no coding.
 export const hasShards = ({ coding: c }) => !!c && (c.chunks > 0 || c.left > 0 || c.setting === "on" && !c.counted);
 
-// safety describes a cluster in which no chunk lacks anything.
+// safety describes a cluster in which no chunk has lost anything.
 function safety(s) {
+  if (s.chunks.raised > 0) return "No chunk has lost a replica.";
   const spare = (s.chunks.by_wanted_copies?.[0] ?? s.chunks).wanted_copies - 1; // the least
   return hasShards(s) && spare > 0 ? `Every chunk survives the loss of any ${spare > 1 ? `${spare} chunkservers` : "chunkserver"}.` :
     hasShards(s) ? "Every chunk can be read." : "Every chunk has all its replicas.";
