@@ -229,6 +229,8 @@ const (
 type Watcher struct {
 	Server lcfs.ServerID `json:"server"`
 	State  string        `json:"state"`
+	// LacksProgram says that the watcher is Failing, as its command names a missing program.
+	LacksProgram bool `json:"lacks_program,omitempty"`
 	// IsRemembered says that the watcher tells the masters when it is turned off, so they can miss
 	// it.
 	IsRemembered bool `json:"-"`

@@ -9963,7 +9963,8 @@ type ShareNoteRequest struct {
 	Server *string `protobuf:"bytes,3,opt,name=server,proto3,oneof" json:"server,omitempty"`
 	// The role of the server for which the watcher was set up. If `server` has it, the masters remember the watcher.
 	Role          uint32 `protobuf:"varint,4,opt,name=role,proto3" json:"role,omitempty"`
-	Ends          bool   `protobuf:"varint,5,opt,name=ends,proto3" json:"ends,omitempty"` // the operator has turned the watcher off
+	Ends          bool   `protobuf:"varint,5,opt,name=ends,proto3" json:"ends,omitempty"`                                     // the operator has turned the watcher off
+	LacksProgram  bool   `protobuf:"varint,6,opt,name=lacks_program,json=lacksProgram,proto3" json:"lacks_program,omitempty"` // the caller's command names a program that its machine lacks; failing is set, too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10029,6 +10030,13 @@ func (x *ShareNoteRequest) GetRole() uint32 {
 func (x *ShareNoteRequest) GetEnds() bool {
 	if x != nil {
 		return x.Ends
+	}
+	return false
+}
+
+func (x *ShareNoteRequest) GetLacksProgram() bool {
+	if x != nil {
+		return x.LacksProgram
 	}
 	return false
 }
@@ -16070,13 +16078,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05shard\x18\b \x01(\rR\x05shard\x12\x12\n" +
 	"\x04grow\x18\t \x01(\bR\x04grow\x12!\n" +
 	"\fcheck_source\x18\n" +
-	" \x01(\bR\vcheckSource\"\x9f\x01\n" +
+	" \x01(\bR\vcheckSource\"\xc4\x01\n" +
 	"\x10ShareNoteRequest\x12!\n" +
 	"\x04note\x18\x01 \x01(\v2\r.lcfs.v1.NoteR\x04note\x12\x18\n" +
 	"\afailing\x18\x02 \x01(\bR\afailing\x12\x1b\n" +
 	"\x06server\x18\x03 \x01(\tH\x00R\x06server\x88\x01\x01\x12\x12\n" +
 	"\x04role\x18\x04 \x01(\rR\x04role\x12\x12\n" +
-	"\x04ends\x18\x05 \x01(\bR\x04endsB\t\n" +
+	"\x04ends\x18\x05 \x01(\bR\x04ends\x12#\n" +
+	"\rlacks_program\x18\x06 \x01(\bR\flacksProgramB\t\n" +
 	"\a_server\"O\n" +
 	"\x0eShareNoteReply\x12#\n" +
 	"\x05notes\x18\x01 \x03(\v2\r.lcfs.v1.NoteR\x05notes\x12\x18\n" +

@@ -62,7 +62,8 @@ func (r *Reporter) ShareNote(q *wire.ShareNoteRequest) *wire.ShareNoteReply {
 // post keeps the known fields of a request. A watcher with a note that is too long still counts as
 // running.
 func (b *noteBoard) post(q *wire.ShareNoteRequest, server state.Server) {
-	kept := &wire.ShareNoteRequest{Note: &wire.Note{}, Failing: q.Failing, Role: q.Role, Ends: q.Ends}
+	kept := &wire.ShareNoteRequest{Note: &wire.Note{}, Failing: q.Failing, Role: q.Role, Ends: q.Ends,
+		LacksProgram: q.LacksProgram}
 	if n := q.GetNote(); len(n.GetTold())+len(n.GetForMasters()) <= maxNote {
 		kept.Note = &wire.Note{Told: n.GetTold(), ForMasters: n.GetForMasters(), Age: n.GetAge()}
 	}
@@ -104,7 +105,7 @@ func (r *Reporter) listWatchers(rows []state.Server) []status.Watcher {
 			case hasNote:
 				w.State, w.IsRemembered = status.Watching, w.IsRemembered || n.Role == uint32(row.Role)
 				if n.Failing {
-					w.State = status.Failing
+					w.State, w.LacksProgram = status.Failing, n.LacksProgram
 				}
 			case !w.IsRemembered:
 				continue
@@ -124,6 +125,11 @@ func (d *diagnosis) checkWatchers() (out []status.Reason) {
 	for _, w := range d.Watchers {
 		machine := "the machine of " + string(w.Server)
 		switch {
+		case w.LacksProgram:
+			out = append(out, newReason(w.Server, status.Healthy,
+				machine+" cannot deliver its calls for help, as a program of its command is not found",
+				"run 'lcfs notify test' there, and install the program that it names").
+				WithTopic("the command of the watcher of "+string(w.Server)))
 		case w.State == status.Failing: // calls for no help: the receiver may be back, and nothing due since
 			out = append(out, newReason(w.Server, status.Healthy, machine+" cannot deliver its calls for help",
 				"run 'lcfs notify test' there"))

@@ -96,7 +96,17 @@ func saveNotify(ctx context.Context, cmd *cobra.Command, s *notify.Settings) err
 		cli.PrintSuccess(cmd, "  %s notify run", settings.FormatProgram())
 	}
 	cli.PrintSuccess(cmd, "'lcfs notify test' sends a message now.")
+	warnOfMissingProgram(cmd, s)
 	return nil
+}
+
+// warnOfMissingProgram refuses nothing, as the program may be installed next, and the watcher may
+// have another PATH.
+func warnOfMissingProgram(cmd *cobra.Command, s *notify.Settings) {
+	if name := s.FindMissingProgram(); name != "" {
+		cli.PrintWarning(cmd, "this machine cannot deliver its messages: the program %s is not found, or is not "+
+			"executable; install it, or run 'lcfs notify set' with another --command", cli.Escape(name))
+	}
 }
 
 func withdrawWatcher(cmd *cobra.Command, s *notify.Settings) {
@@ -117,6 +127,9 @@ not take the message, or if no watcher runs.`,
 		Example: "  lcfs notify test",
 		Args:    cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if s, err := notify.Load(); err == nil { // Test reports the error
+				warnOfMissingProgram(cmd, &s)
+			}
 			err := notify.NewWatcher(cmd, process.NewLog(cmd)).Test(cmd.Context())
 			if errors.Is(err, notify.ErrNoWatcher) {
 				return cli.Fail("test the watcher", err,

@@ -28,6 +28,9 @@
 //   - The receiver is down, slow or redirects, or the command fails or hangs. The watcher logs
 //     that, has the status show it, and tries again with the newest facts. If the trouble ends
 //     first, the next message names the one that was missed.
+//   - The command's program does not exist, or is removed later. The watcher looks for it at each
+//     look, and has the status show its absence before a message is due (program.go). A leader of
+//     0.6 shows a failed delivery instead. Only a delivery tests an address or a complex command.
 //   - Clocks differ. Notes carry ages, and no times.
 //   - A local volume is unmounted. That is no trouble, and the watcher waits.
 //   - Data was lost without a trace in the status, as when a mount drops changes. The watcher

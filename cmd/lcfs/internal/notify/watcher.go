@@ -118,7 +118,9 @@ func (w *Watcher) lookAround(ctx context.Context) sight {
 		w.ToldAt = now
 	}
 	w.limitStart(time.Now().UnixNano())
-	q := &wire.ShareNoteRequest{Note: w.Told.encodeNote(), Failing: w.failing, Role: w.settings.role()}
+	lacksProgram := w.settings.FindMissingProgram() != ""
+	q := &wire.ShareNoteRequest{Note: w.Told.encodeNote(), Failing: w.failing || lacksProgram, Role: w.settings.role(),
+		LacksProgram: lacksProgram}
 	q.Note.Age = int64(time.Since(w.ToldAt))
 	cluster := w.settings.Cluster
 	cluster.Masters = w.Masters
