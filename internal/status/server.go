@@ -25,6 +25,8 @@ type Master struct {
 	// Stalled says that Addr accepts connections, but the master does not answer there, or stores
 	// no changes. Alive is false then.
 	Stalled bool `json:"stalled,omitempty"`
+	// DiskStallSeconds is like DiskWarning.StallSeconds, for the disk of the master's log.
+	DiskStallSeconds uint32 `json:"disk_stall_seconds,omitempty"`
 	// CannotStart says why the master, which runs, could not start again.
 	CannotStart string `json:"cannot_start,omitempty"`
 	// Restored says that a master from a later restore answers at Addr. Alive is false then.
@@ -144,6 +146,9 @@ type DiskWarning struct {
 	Full bool   `json:"full,omitempty"` // the disk has no room for another chunk
 	// Damaged counts the replicas that were found damaged there. It is 0 a day after the last one.
 	Damaged uint64 `json:"damaged,omitempty"`
+	// StallSeconds is the time that stalls have taken in the last two minutes. It is 0 unless the
+	// disk stalls again and again.
+	StallSeconds uint32 `json:"stall_seconds,omitempty"`
 }
 
 // Certificate is the last certificate that a server or mount has shown to the leader. The zero

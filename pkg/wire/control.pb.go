@@ -8576,6 +8576,7 @@ type DiskWarning struct {
 	Dir           string                 `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
 	Full          bool                   `protobuf:"varint,2,opt,name=full,proto3" json:"full,omitempty"`
 	Damaged       uint64                 `protobuf:"varint,3,opt,name=damaged,proto3" json:"damaged,omitempty"`
+	StallSeconds  uint32                 `protobuf:"varint,4,opt,name=stall_seconds,json=stallSeconds,proto3" json:"stall_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8627,6 +8628,13 @@ func (x *DiskWarning) GetFull() bool {
 func (x *DiskWarning) GetDamaged() uint64 {
 	if x != nil {
 		return x.Damaged
+	}
+	return 0
+}
+
+func (x *DiskWarning) GetStallSeconds() uint32 {
+	if x != nil {
+		return x.StallSeconds
 	}
 	return 0
 }
@@ -11174,25 +11182,26 @@ func (x *UnderstandsRequest) GetHints() []string {
 }
 
 type UnderstandsReply struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Newest         uint32                 `protobuf:"varint,1,opt,name=newest,proto3" json:"newest,omitempty"`                     // the greatest kind that this master knows
-	DiskFree       uint64                 `protobuf:"varint,2,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"` // bytes, of the disk with the master's data; older masters send 0
-	DiskSize       uint64                 `protobuf:"varint,3,opt,name=disk_size,json=diskSize,proto3" json:"disk_size,omitempty"`
-	Kept           string                 `protobuf:"bytes,4,opt,name=kept,proto3" json:"kept,omitempty"`                             // the newest file with a state that this master has given up for the majority's
-	KeptUntil      int64                  `protobuf:"varint,5,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"` // when that state was changed last, Unix time in ns
-	Parted         string                 `protobuf:"bytes,6,opt,name=parted,proto3" json:"parted,omitempty"`                         // set if this master's state differs from the majority's: why it has not given its state up
-	Host           string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                            // the name of this master's machine
-	Leads          bool                   `protobuf:"varint,16,opt,name=leads,proto3" json:"leads,omitempty"`
-	MissesCaller   bool                   `protobuf:"varint,17,opt,name=misses_caller,json=missesCaller,proto3" json:"misses_caller,omitempty"` // this master searches for a leader, too, and its calls do not reach the caller
-	SharedTokens   bool                   `protobuf:"varint,7,opt,name=shared_tokens,json=sharedTokens,proto3" json:"shared_tokens,omitempty"`  // the master knows tokens for several machines or roles
-	Build          string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`                                    // as in Hello
-	OwnBytes       uint64                 `protobuf:"varint,19,opt,name=own_bytes,json=ownBytes,proto3" json:"own_bytes,omitempty"`             // of its state, log and backups on that disk; older masters send 0
-	StateFileBytes uint64                 `protobuf:"varint,20,opt,name=state_file_bytes,json=stateFileBytes,proto3" json:"state_file_bytes,omitempty"`
-	Now            int64                  `protobuf:"varint,21,opt,name=now,proto3" json:"now,omitempty"`                                   // by this master's clock; masters up to 0.4 send 0
-	CannotStart    string                 `protobuf:"bytes,22,opt,name=cannot_start,json=cannotStart,proto3" json:"cannot_start,omitempty"` // why the master could not start again
-	Standby        bool                   `protobuf:"varint,26,opt,name=standby,proto3" json:"standby,omitempty"`
-	CannotLead     bool                   `protobuf:"varint,27,opt,name=cannot_lead,json=cannotLead,proto3" json:"cannot_lead,omitempty"` // its disk is full or has just hung, or its state differs
-	Zone           string                 `protobuf:"bytes,28,opt,name=zone,proto3" json:"zone,omitempty"`
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Newest           uint32                 `protobuf:"varint,1,opt,name=newest,proto3" json:"newest,omitempty"`                     // the greatest kind that this master knows
+	DiskFree         uint64                 `protobuf:"varint,2,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"` // bytes, of the disk with the master's data; older masters send 0
+	DiskSize         uint64                 `protobuf:"varint,3,opt,name=disk_size,json=diskSize,proto3" json:"disk_size,omitempty"`
+	Kept             string                 `protobuf:"bytes,4,opt,name=kept,proto3" json:"kept,omitempty"`                             // the newest file with a state that this master has given up for the majority's
+	KeptUntil        int64                  `protobuf:"varint,5,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"` // when that state was changed last, Unix time in ns
+	Parted           string                 `protobuf:"bytes,6,opt,name=parted,proto3" json:"parted,omitempty"`                         // set if this master's state differs from the majority's: why it has not given its state up
+	Host             string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                            // the name of this master's machine
+	Leads            bool                   `protobuf:"varint,16,opt,name=leads,proto3" json:"leads,omitempty"`
+	MissesCaller     bool                   `protobuf:"varint,17,opt,name=misses_caller,json=missesCaller,proto3" json:"misses_caller,omitempty"` // this master searches for a leader, too, and its calls do not reach the caller
+	SharedTokens     bool                   `protobuf:"varint,7,opt,name=shared_tokens,json=sharedTokens,proto3" json:"shared_tokens,omitempty"`  // the master knows tokens for several machines or roles
+	Build            string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`                                    // as in Hello
+	OwnBytes         uint64                 `protobuf:"varint,19,opt,name=own_bytes,json=ownBytes,proto3" json:"own_bytes,omitempty"`             // of its state, log and backups on that disk; older masters send 0
+	StateFileBytes   uint64                 `protobuf:"varint,20,opt,name=state_file_bytes,json=stateFileBytes,proto3" json:"state_file_bytes,omitempty"`
+	Now              int64                  `protobuf:"varint,21,opt,name=now,proto3" json:"now,omitempty"`                                   // by this master's clock; masters up to 0.4 send 0
+	CannotStart      string                 `protobuf:"bytes,22,opt,name=cannot_start,json=cannotStart,proto3" json:"cannot_start,omitempty"` // why the master could not start again
+	Standby          bool                   `protobuf:"varint,26,opt,name=standby,proto3" json:"standby,omitempty"`
+	CannotLead       bool                   `protobuf:"varint,27,opt,name=cannot_lead,json=cannotLead,proto3" json:"cannot_lead,omitempty"` // its disk is full or has just hung, or its state differs
+	Zone             string                 `protobuf:"bytes,28,opt,name=zone,proto3" json:"zone,omitempty"`
+	DiskStallSeconds uint32                 `protobuf:"varint,40,opt,name=disk_stall_seconds,json=diskStallSeconds,proto3" json:"disk_stall_seconds,omitempty"` // as in DiskWarning
 	// The answer to a search also has these; masters up to 0.5 send none.
 	Hints         []string `protobuf:"bytes,23,rep,name=hints,proto3" json:"hints,omitempty"`       // as in the request
 	Process       uint64   `protobuf:"fixed64,24,opt,name=process,proto3" json:"process,omitempty"` // as in FindOriginalRequest
@@ -11356,6 +11365,13 @@ func (x *UnderstandsReply) GetZone() string {
 		return x.Zone
 	}
 	return ""
+}
+
+func (x *UnderstandsReply) GetDiskStallSeconds() uint32 {
+	if x != nil {
+		return x.DiskStallSeconds
+	}
+	return 0
 }
 
 func (x *UnderstandsReply) GetHints() []string {
@@ -15976,11 +15992,12 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\bwarnings\x18\x10 \x03(\v2\x14.lcfs.v1.DiskWarningR\bwarnings\x12%\n" +
 	"\x04sick\x18\x06 \x03(\v2\x11.lcfs.v1.SickDiskR\x04sick\x12\x14\n" +
 	"\x05disks\x18\a \x01(\rR\x05disks\x12\x18\n" +
-	"\aresting\x18\b \x01(\x04R\aresting\"M\n" +
+	"\aresting\x18\b \x01(\x04R\aresting\"r\n" +
 	"\vDiskWarning\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x12\n" +
 	"\x04full\x18\x02 \x01(\bR\x04full\x12\x18\n" +
-	"\adamaged\x18\x03 \x01(\x04R\adamaged\"`\n" +
+	"\adamaged\x18\x03 \x01(\x04R\adamaged\x12#\n" +
+	"\rstall_seconds\x18\x04 \x01(\rR\fstallSeconds\"`\n" +
 	"\bSickDisk\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x16\n" +
@@ -16190,7 +16207,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06copies\x18\a \x01(\rR\x06copies\"F\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
 	"\bsearches\x18\x01 \x01(\bR\bsearches\x12\x14\n" +
-	"\x05hints\x18\x02 \x03(\tR\x05hints\"\xf2\x04\n" +
+	"\x05hints\x18\x02 \x03(\tR\x05hints\"\xa0\x05\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -16211,7 +16228,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\astandby\x18\x1a \x01(\bR\astandby\x12\x1f\n" +
 	"\vcannot_lead\x18\x1b \x01(\bR\n" +
 	"cannotLead\x12\x12\n" +
-	"\x04zone\x18\x1c \x01(\tR\x04zone\x12\x14\n" +
+	"\x04zone\x18\x1c \x01(\tR\x04zone\x12,\n" +
+	"\x12disk_stall_seconds\x18( \x01(\rR\x10diskStallSeconds\x12\x14\n" +
 	"\x05hints\x18\x17 \x03(\tR\x05hints\x12\x18\n" +
 	"\aprocess\x18\x18 \x01(\x06R\aprocess\x12 \n" +
 	"\vincarnation\x18\x19 \x01(\rR\vincarnation\x12\x1a\n" +

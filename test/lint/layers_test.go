@@ -44,7 +44,7 @@ var layers = []struct {
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance", "internal/clustersetting", "internal/election", "internal/when",
-		"internal/slots", "internal/ownaddr"}, sealed: true},
+		"internal/slots", "internal/diskstall", "internal/ownaddr"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/lookup", "internal/filecmp", "internal/wait", "internal/units",
 		"internal/version", "internal/retention", "internal/undoplan", "internal/platform",
 		"internal/mountpoint"}, sealed: true},

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/internal/diskstall"
 	"lcfs/internal/wait"
 	osdisk "lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
@@ -140,6 +141,7 @@ type disk struct {
 
 	writing, reading failureStreak
 	damage           recentDamage
+	stalls           diskstall.Meter
 
 	fast   bool
 	credit float64      // see takeTurn; guarded by Store.turns
@@ -192,6 +194,7 @@ func openDisk(dir string, o Owner) (*disk, error) {
 		return nil, lcfs.Errorf(op, lcfs.Busy, "another process uses %s", dir)
 	}
 	d := &disk{dir: dir, lock: lock, checkNow: make(chan struct{}, 1), notes: map[string][]byte{}}
+	d.stalls.Device = diskstall.FindDevice(dir)
 	if isReadOnly {
 		d.setFailed(unix.EROFS.Error())
 		return d, nil

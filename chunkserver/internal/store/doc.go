@@ -88,7 +88,8 @@
 // diskfailure.go classifies the errors of a disk. A disk hangs while a writer has waited for it
 // longer than Config.Patience. A disk rests for a while after several failures in a row. A hanging
 // disk gets no new replicas, and a resting disk gets them only if all disks rest. The replicas on
-// either do not count as damaged.
+// either do not count as damaged. A disk that stalls again and again (package diskstall) stays in
+// use, and Usage reports it.
 //
 // Locks: Replica.mu comes before Replica.syncing, Replica.status and Store.mu, and before the mu of
 // the replica that replaces it. Replica.mu is held during writes to the page cache, which keeps

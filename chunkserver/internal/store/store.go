@@ -235,8 +235,9 @@ type DiskUsage struct {
 	Sick                 bool
 
 	// These are zero for a disk that has failed.
-	Full          bool // it has no room for a chunk; a fast disk makes room by itself, and is never full
-	RecentDamages int  // damaged replicas, until a day after the last one
+	Full          bool          // it has no room for a chunk; a fast disk makes room by itself, and is never full
+	RecentDamages int           // damaged replicas, until a day after the last one
+	Stalled       time.Duration // see diskstall.Meter.Stalled
 }
 
 // Usage returns the current state of the disks.
@@ -249,6 +250,7 @@ func (s *Store) Usage() (u Usage) {
 			Quarantined: d.quarantined.Load(), Sick: why != ""}
 		if !failed {
 			own.Full, own.RecentDamages = !d.fast && capacity > 0 && free < roomForChunk, d.damage.count()
+			own.Stalled = d.stalls.Stalled()
 		}
 		u.Disks = append(u.Disks, own)
 		u.Quarantined += d.quarantined.Load()
@@ -285,7 +287,9 @@ func (s *Store) beginDiskWait(d *disk) (end func()) {
 			s.cfg.Log.Error("disk does not answer: no new chunks are written to it until it does", "disk", d.dir)
 		}
 	})
+	endWrite := d.stalls.BeginWrite()
 	return func() {
+		endWrite()
 		if !late.Stop() && d.late.Add(-1) == 0 {
 			s.cfg.Log.Info("disk answers again", "disk", d.dir)
 		}

@@ -47,7 +47,8 @@ func Describe(rows []state.Server, known map[lcfs.ServerID]Info, draining lcfs.S
 			}
 			for _, d := range u.Warnings[:min(len(u.Warnings), maxWarnings)] {
 				c.Warnings = append(c.Warnings,
-					status.DiskWarning{Dir: state.CleanText(d.Dir), Full: d.Full, Damaged: d.Damaged})
+					status.DiskWarning{Dir: state.CleanText(d.Dir), Full: d.Full, Damaged: d.Damaged,
+						StallSeconds: d.StallSeconds})
 			}
 		}
 		all = append(all, c)

@@ -53,3 +53,7 @@ func (n *Node) HasLatelyCeded() bool {
 	at := n.cededAt.Load()
 	return at != nil && time.Since(*at) < cedeEvery
 }
+
+// DiskStallSeconds returns the time that the disk of this node's log has lately lost to stalls, or
+// 0: see package diskstall.
+func (n *Node) DiskStallSeconds() uint32 { return uint32(n.log.Stalled() / time.Second) }

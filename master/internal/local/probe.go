@@ -54,7 +54,7 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 		s.Addr, s.Zone, s.Standby = m.Addr, m.Zone, m.Standby
 		s.Unreachable = !m.Node.IsReachable() || leader == "" && m.search.isUnreachableByPeer()
 		s.Alive, s.Disk, s.Parted, s.Version = !s.Unreachable, m.diskSpace(), m.Parted(), m.Version
-		s.CannotStart = m.findStartProblem()
+		s.CannotStart, s.DiskStallSeconds = m.findStartProblem(), m.Node.DiskStallSeconds()
 		s.Certificate = status.NewCertificate(m.Dir.Identity.Current().Cert.Leaf, nil)
 		return s
 	})
@@ -187,7 +187,7 @@ func (m *Master) Answer() *wire.UnderstandsReply {
 		DiskFree: uint64(use.Free), DiskSize: space.Size,
 		OwnBytes: uint64(use.Own), StateFileBytes: uint64(use.StateFile),
 		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost(), Build: m.Version,
-		Now: time.Now().UnixNano(), CannotStart: m.findStartProblem(),
+		Now: time.Now().UnixNano(), CannotStart: m.findStartProblem(), DiskStallSeconds: m.Node.DiskStallSeconds(),
 		Zone: m.Zone, Standby: m.Standby, CannotLead: m.State.IsFull() || parted.Unkept != "" || m.Node.HasLatelyCeded()}
 	_, r.Leads, _ = m.Node.Leader()
 	if parted.Until != nil {
@@ -200,7 +200,7 @@ func (m *Master) Answer() *wire.UnderstandsReply {
 func ReadAnswer(s *status.Master, r *wire.UnderstandsReply) {
 	s.Disk = status.Disk{Free: r.GetDiskFree(), Size: r.GetDiskSize()}
 	s.Parted = status.Parted{Kept: r.GetKept(), Unkept: r.GetParted()}
-	s.CannotStart = state.CleanText(r.GetCannotStart())
+	s.CannotStart, s.DiskStallSeconds = state.CleanText(r.GetCannotStart()), r.GetDiskStallSeconds()
 	s.Zone, s.Standby = state.CleanText(r.GetZone()), r.GetStandby()
 	if r != nil {
 		s.Version = version.OfPeer(r.Build)

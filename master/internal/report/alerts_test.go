@@ -146,3 +146,18 @@ func TestRecentBytesFillNothing(t *testing.T) {
 		}
 	}
 }
+
+// TestStallingDiskCalls: the disk is named while its server runs, and the health stays.
+func TestStallingDiskCalls(t *testing.T) {
+	calls := listCalls(func(d *diagnosis) {
+		d.Masters[1].DiskStallSeconds = 30
+		d.Chunkservers[0].Warnings = []status.DiskWarning{{Dir: "/a"}, {Dir: "/b", StallSeconds: 40}}
+	})
+	var got []string
+	for _, r := range calls {
+		got = append(got, r.Health+": "+r.Topic)
+	}
+	if !slices.Equal(got, []string{"HEALTHY: the stalls of the disk of m2", "HEALTHY: the stalls of disk /b of c1"}) {
+		t.Errorf("got %+v", calls)
+	}
+}

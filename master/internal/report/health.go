@@ -56,7 +56,7 @@ func (d *diagnosis) judgeHealth() (health string, reasons []status.Reason) {
 		d.checkLags(), d.checkStandbyZones(), d.checkStandbyWithoutZone(),
 		d.checkFillingServers(), d.checkCertificates(), d.checkCrashes(), d.checkLostLocks(), d.checkWaitingChanges(),
 		checkProjectQuotas(d.Projects, ""), d.checkCoding(), d.checkBackups(), d.checkDestinations(),
-		d.remindOfOffsiteCopy(), d.checkProtection(), d.firstRoom, d.checkWatchers())
+		d.remindOfOffsiteCopy(), d.checkProtection(), d.firstRoom, d.checkWatchers(), d.checkStallingDisks())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})

@@ -39,6 +39,30 @@ func describeDamagingDisks(c *status.Chunkserver) (out []status.Reason) {
 	return out
 }
 
+// checkStallingDisks names the disks that stall again and again. Their data is intact, so the
+// health stays.
+func (d *diagnosis) checkStallingDisks() (out []status.Reason) {
+	absent := d.FindAbsentServers()
+	add := func(id lcfs.ServerID, dir, disk, section string, seconds uint32) {
+		if seconds == 0 || absent[id] {
+			return
+		}
+		out = append(out, status.Reason{Health: status.Healthy, Server: id, Disk: dir, Topic: "the stalls of " + disk,
+			What: fmt.Sprintf("%s stalls again and again: writes have waited for %ds of the last 2 minutes", disk, seconds),
+			Remedy: "look at the disk's SMART values, its cable and the kernel's log; " +
+				"to replace it, see '" + section + "' in docs/12-repair.md"})
+	}
+	for _, m := range d.Masters {
+		add(m.ID, "", "the disk of "+string(m.ID), "Replace one server", m.DiskStallSeconds)
+	}
+	for _, c := range d.Chunkservers {
+		for _, w := range c.Warnings {
+			add(c.ID, w.Dir, fmt.Sprintf("disk %s of %s", w.Dir, c.ID), "A disk fails", w.StallSeconds)
+		}
+	}
+	return out
+}
+
 // describeQuarantine names the files that a chunkserver has set aside, and says when they may go.
 func (d *diagnosis) describeQuarantine(c *status.Chunkserver) status.Reason {
 	remedy := "keep them until all chunks have their replicas again: they may be the last copy"

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/internal/diskstall"
 	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/fault"
@@ -55,6 +56,7 @@ type Store struct {
 	buf   []byte // guarded by write
 
 	writing atomic.Pointer[wait.Stopwatch] // of the current write; nil if there is none
+	stalls  diskstall.Meter
 
 	bypassed atomic.Bool // see SetBypassed
 
@@ -78,6 +80,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := cfg.FS.MkdirAll(cfg.Dir); err != nil {
 		return nil, lcfs.E("open log", lcfs.IO, err)
 	}
+	l.stalls.Device = diskstall.FindDevice(cfg.Dir)
 	names, err := cfg.FS.ReadDir(cfg.Dir)
 	if err == nil {
 		err = cfg.FS.SyncDir(cfg.Dir) // an earlier process may have been killed before this sync
@@ -276,6 +279,7 @@ func (l *Store) IsBypassed() bool { return l.bypassed.Load() }
 func (l *Store) StoreEntries(entries []*raft.Log) error {
 	l.noteWriteStart()
 	defer l.replaceStopwatch(nil)
+	defer l.stalls.BeginWrite()()
 	l.write.Lock()
 	defer l.write.Unlock()
 	replaces, err := l.checkNextIndex(entries[0].Index)
@@ -313,6 +317,9 @@ func (l *Store) CurrentWriteAge() time.Duration {
 	}
 	return 0
 }
+
+// Stalled returns diskstall.Meter.Stalled for the log's disk.
+func (l *Store) Stalled() time.Duration { return l.stalls.Stalled() }
 
 // checkNextIndex reports whether an entry with that index would replace an existing one. It refuses
 // a gap, the replacing of a committed entry, and every entry once the log is broken.
