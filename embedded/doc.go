@@ -24,8 +24,8 @@
 // A person gives up an absent chunkserver with the empty file DIR/accept-loss-of-NAME. Start then
 // takes that server out, and afterwards removes the file; after a crash in between, the next start
 // only removes the file. Commands for servers could not do this, because only a mount may start a
-// master whose sync log has records. The file never takes out a chunkserver that other machines
-// could reach.
+// master whose sync log has records. The file never takes out a chunkserver that last ran as a
+// service, and counts for nothing while DIR has a chunkserver that was given up.
 //
 // Open files still take writes and syncs after their deletion. So the cluster looks at both folders
 // each second, and fails once one has been deleted. A move to another disk ends with a deletion;

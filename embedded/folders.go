@@ -37,9 +37,13 @@ func refuseIncompleteDir(cfg Config) error {
 	}
 	hasHadMaster := Exists(cfg.Dir) || chunkserver.Exists(cfg.diskDir())
 	if hasHadMaster && !master.Exists(cfg.masterDir()) {
+		remedy := "mount its disk, or put that folder back; if it is gone for good, make it from a backup " +
+			"with 'lcfs restore', and mount again"
+		if !chunkserver.Exists(cfg.diskDir()) {
+			remedy += "; to begin with a new, empty volume, remove " + filepath.Join(cfg.Dir, addressFile)
+		}
 		return lcfs.Errorf(opStart, lcfs.NotFound, "the volume's metadata is missing from %s", cfg.masterDir()).
-			WithRemedy("mount its disk, or put that folder back; if it is gone for good, make it from a backup "+
-				"with 'lcfs restore', and mount again; %s", seeRepair)
+			WithRemedy("%s; %s", remedy, seeRepair)
 	}
 	return refuseForeignChunkserver(cfg.masterDir(), cfg.diskDir())
 }
@@ -83,8 +87,12 @@ func newChunkserverCheck(dir string) *chunkserverCheck {
 }
 
 // refuseAbsent is master.Config.CheckChunkservers.
-func (k *chunkserverCheck) refuseAbsent(known []lcfs.ServerID) error {
-	k.lost = slices.DeleteFunc(known, func(id lcfs.ServerID) bool { return id == k.own })
+func (k *chunkserverCheck) refuseAbsent(inService, removed []lcfs.ServerID) error {
+	if slices.Contains(removed, k.own) {
+		return lcfs.Errorf(opStart, lcfs.NotPermitted, "%s has the server %s, which was given up", Disk(k.dir), k.own).
+			WithRemedy("move that folder away, and put the newer one back; %s", seeRepair)
+	}
+	k.lost = slices.DeleteFunc(inService, func(id lcfs.ServerID) bool { return id == k.own })
 	for _, id := range k.lost {
 		consent := filepath.Join(k.dir, acceptLossPrefix+string(id))
 		if _, err := os.Stat(consent); err != nil {
@@ -102,9 +110,7 @@ func (k *chunkserverCheck) describeAbsent(id lcfs.ServerID, consent string) erro
 			"as after a mount of lcfs 0.6 without that folder", Disk(k.dir), k.own, id)
 		remedy = "if that is not the original folder, put the original back"
 	}
-	if k.own != "" || !Exists(k.dir) {
-		remedy += "; if the servers run as services, mount with --master HOST:PORT"
-	}
+	remedy += "; if the servers run as services, mount with --master HOST:PORT"
 	return err.WithRemedy("%s; if the chunks of %s are gone for good, create the empty file %s, and mount again; %s",
 		remedy, id, consent, seeRepair)
 }

@@ -85,6 +85,21 @@ func testAcceptedLoss(t *testing.T) {
 	wantRefusal(t, cfg, "accept-loss-of-chunkserver-2")
 }
 
+// TestReturnOfLostFolder: a folder that was given up cannot cost its successor's chunks, too.
+func TestReturnOfLostFolder(t *testing.T) { memnet.Run(t, testReturnOfLostFolder) }
+
+func testReturnOfLostFolder(t *testing.T) {
+	cfg, away := newUsedConfig(t), t.TempDir()
+	must(t, os.Rename(cfg.diskDir(), away+"/old"))
+	must(t, os.WriteFile(filepath.Join(cfg.Dir, "accept-loss-of-chunkserver-1"), nil, 0o600))
+	startAndStop(t, cfg)
+	must(t, errors.Join(os.Rename(cfg.diskDir(), away+"/new"), os.Rename(away+"/old", cfg.diskDir())))
+	must(t, os.WriteFile(filepath.Join(cfg.Dir, "accept-loss-of-chunkserver-2"), nil, 0o600))
+	wantRefusal(t, cfg, "was given up")
+	must(t, errors.Join(os.RemoveAll(cfg.diskDir()), os.Rename(away+"/new", cfg.diskDir())))
+	startAndStop(t, cfg)
+}
+
 // TestSecondChunkserver has a volume as release 0.6 has left it after a mount without its chunks.
 func TestSecondChunkserver(t *testing.T) { memnet.Run(t, testSecondChunkserver) }
 
@@ -120,6 +135,18 @@ func testNoConsentForOtherMachine(t *testing.T) {
 	must(t, c.Stop())
 	must(t, os.WriteFile(filepath.Join(cfg.Dir, "accept-loss-of-chunkserver-2"), nil, 0o600))
 	wantRefusal(t, cfg, "has grown")
+}
+
+// TestResetByHand deletes both folders, and takes the refusal's step for a new volume.
+func TestResetByHand(t *testing.T) { memnet.Run(t, testResetByHand) }
+
+func testResetByHand(t *testing.T) {
+	cfg := newUsedConfig(t)
+	address := filepath.Join(cfg.Dir, addressFile)
+	must(t, errors.Join(os.RemoveAll(cfg.masterDir()), os.RemoveAll(cfg.diskDir())))
+	wantRefusal(t, cfg, "empty volume, remove "+address)
+	must(t, os.Remove(address))
+	startAndStop(t, cfg)
 }
 
 // TestDeletedFolder deletes a folder of a running cluster. A rename before that is harmless.

@@ -68,8 +68,8 @@ type Config struct {
 	// Bare tells a Private master that no chunkserver has its data beside the master's.
 	Bare bool
 	// CheckChunkservers, if not nil, decides whether a Private master may run with the chunkservers
-	// that have served it. It is called only if all of them have loopback addresses.
-	CheckChunkservers func([]lcfs.ServerID) error
+	// that have served it. It is called only if all those in service last ran inside a mount.
+	CheckChunkservers func(inService, removed []lcfs.ServerID) error
 
 	Network client.Network // zero = TCP
 

@@ -17,11 +17,11 @@ func (m *Master) CheckPrivate() error {
 		return nil
 	}
 	count, hasGrown := m.countServers()
-	local := m.listLoopbackChunkservers()
+	local, removed := m.listEmbeddedChunkservers()
 	isAllLocal := count[lcfs.RoleMaster] <= 1 && len(local) == count[lcfs.RoleChunkserver]
 	switch {
 	case isAllLocal && m.cfg.CheckChunkservers != nil:
-		return m.cfg.CheckChunkservers(local)
+		return m.cfg.CheckChunkservers(local, removed)
 	case hasGrown:
 		return lcfs.Errorf("start master", lcfs.NotPermitted,
 			"the cluster has grown: it has %d masters and %d chunkservers",
@@ -48,14 +48,19 @@ func isInService(s state.Server) bool {
 	return s.State == state.ServerAlive || s.State == state.ServerDead
 }
 
-// listLoopbackChunkservers lists the chunkservers in service that only this machine could reach.
-func (m *Master) listLoopbackChunkservers() (ids []lcfs.ServerID) {
+// listEmbeddedChunkservers lists the chunkservers that last ran inside a mount: on loopback, and
+// without gossip. The address alone does not tell, as a service beside its master has one, too.
+func (m *Master) listEmbeddedChunkservers() (inService, removed []lcfs.ServerID) {
 	for _, s := range m.self.Servers() {
-		if isInService(s) && s.Role == lcfs.RoleChunkserver && strings.HasPrefix(s.Addr, "127.") {
-			ids = append(ids, s.ID)
+		isEmbedded := s.Role == lcfs.RoleChunkserver && s.Gossip == "" && strings.HasPrefix(s.Addr, "127.")
+		switch {
+		case isEmbedded && isInService(s):
+			inService = append(inService, s.ID)
+		case isEmbedded && s.State == state.ServerLeft:
+			removed = append(removed, s.ID)
 		}
 	}
-	return ids
+	return inService, removed
 }
 
 // RemoveLostServer takes a server out for good, even if it has the only replica of a chunk. Kinds:
