@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -81,13 +82,19 @@ func (s *Store) Reinstate(l Lack) (bool, error) {
 			return false, nil
 		}
 	}
+	var err error
 	for _, c := range s.findFitting(&l) {
 		if c.isBetterThan(present, &l) {
-			err := c.putIntoUse(old)
-			return err == nil, err
+			if err = c.putIntoUse(old); err == nil {
+				return true, nil
+			}
+		}
+		if now, _ := s.Get(l.Chunk); old != nil && now == nil { // old has given way in vain
+			s.listQuarantine(old.disk())
+			return s.Reinstate(l)
 		}
 	}
-	return false, nil
+	return false, err
 }
 
 // looseReplica is a Replica that is not in use, with the paths of its files.
@@ -95,14 +102,14 @@ type looseReplica struct {
 	*Replica
 	data   string
 	leaves string // "" if a whole replica has no valid leaves
+	damage string // "" unless the size of data shows damage
 }
 
 func (r *Replica) asLoose() *looseReplica {
-	return &looseReplica{r.twinOn(r.disk()), r.dataFile(), r.leavesFile()}
+	return &looseReplica{Replica: r.twinOn(r.disk()), data: r.dataFile(), leaves: r.leavesFile()}
 }
 
-// findFitting returns the replicas in quarantine that fit the chunk: the whole ones first, and
-// among those the finalized and the new ones.
+// findFitting returns the replicas in quarantine that fit the chunk: the best first.
 func (s *Store) findFitting(l *Lack) (found []*looseReplica) {
 	for _, d := range s.disks {
 		if d.isHanging() {
@@ -115,10 +122,19 @@ func (s *Store) findFitting(l *Lack) (found []*looseReplica) {
 		}
 	}
 	slices.SortFunc(found, func(a, b *looseReplica) int {
-		return cmp.Or(cmp.Compare(a.Part().Shard, b.Part().Shard), b.loadPriority("")-a.loadPriority(""),
-			cmp.Compare(b.Epoch, a.Epoch))
+		return cmp.Or(b.rank(l)-a.rank(l), cmp.Compare(b.Epoch, a.Epoch))
 	})
 	return found
+}
+
+// rank is higher for a replica that gives more of the chunk.
+func (c *looseReplica) rank(l *Lack) (n int) {
+	for _, isGood := range []bool{c.damage == "", !c.IsShard(), c.state == Good, c.root == l.Root} {
+		if n *= 2; isGood {
+			n++
+		}
+	}
+	return n
 }
 
 // readQuarantined describes the replica with this data file, as a start would. It returns nil if
@@ -151,6 +167,9 @@ func (s *Store) readQuarantined(d *disk, id lcfs.ChunkID, name string) *looseRep
 	if head.State == Good {
 		c.state, c.root = Good, head.Root
 		c.length.Store(head.Length)
+		if info.Size() != int64(c.Size()) {
+			c.damage = fmt.Sprintf("the chunk file has %d bytes instead of %d", info.Size(), c.Size())
+		}
 	}
 	return c
 }
@@ -230,6 +249,9 @@ func (c *looseReplica) putIntoUse(old *Replica) error {
 		return c.noteWriteError(op, err)
 	}
 	c.setState(state, root)
+	if c.damage != "" {
+		s.markDamaged(c.Replica, c.damage)
+	}
 	c.resetChecked()
 	c.CheckSoon()
 	s.cfg.Log.Warn("replica reinstated from quarantine", "chunk", c.ID, "disk", c.disk().dir)

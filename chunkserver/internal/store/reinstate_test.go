@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"lcfs/pkg/erasure"
+	"lcfs/pkg/lcfs"
 )
 
 func (c *coded) lack() Lack {
@@ -79,6 +80,60 @@ func TestReinstate(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// TestReinstateChooses has several replicas in quarantine, of which the obvious one is wrong.
+func TestReinstateChooses(t *testing.T) {
+	t.Parallel()
+	putAside := func(h *harness, shard erasure.Shard, epoch lcfs.Epoch, isCut bool) {
+		if r := sample.putReplica(h, shard, epoch); isCut {
+			check(h.t, os.Truncate(r.dataFile(), 1000))
+		}
+		h.Quarantine(1, epoch)
+	}
+	reinstate := func(h *harness) {
+		h.awaitLoaded()
+		if isBack, err := h.Reinstate(sample.lack()); !isBack {
+			h.t.Fatal("no replica is back: ", err)
+		}
+	}
+	for name, run := range map[string]func(*harness){
+		"the newer shard": func(h *harness) {
+			putAside(h, 1, 4, false)
+			putAside(h, 3, 5, false)
+			h.restart()
+			reinstate(h)
+			sample.checkReplica(h, 3, 5)
+		},
+		"an older replica before a cut one": func(h *harness) {
+			putAside(h, 0, 4, false)
+			putAside(h, 0, 5, true)
+			h.restart()
+			reinstate(h)
+			sample.checkReplica(h, 0, 4)
+		},
+		"a cut replica counts as damaged": func(h *harness) {
+			putAside(h, 0, 5, true)
+			h.restart()
+			reinstate(h)
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			if len(h.damaged) != 1 {
+				h.t.Error("the replica counts as intact")
+			}
+		},
+		"the shard in use, if the whole replica cannot move": func(h *harness) {
+			putAside(h, 0, 5, false)
+			r := sample.putReplica(h, 3, 5)
+			h.restart()
+			h.awaitLoaded()
+			check(h.t, os.WriteFile(r.disk().chunkFile(1), nil, 0o600))
+			reinstate(h)
+			sample.checkReplica(h, 3, 5)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { run(newStore(t)) }) })
 	}
 }
 
