@@ -48,6 +48,7 @@ echo secret | lcfs restore /root/lcfs.backup --id master-2 --key lcfs-recovery.t
 	join(b.Run(t, "lcfs token create --role chunkserver"), e)
 	b.Run(t, "lcfs set replicas=2")
 	e.Run(t, retryScript("lcfs status")) // with no identity but its chunkserver's
+	b.Run(t, retryScript(`lcfs status --json >/root/status && ! grep '"raised"' /root/status`))
 	b.Run(t, whole)
 
 	// The cluster is destroyed. Its last machine has no master to ask.

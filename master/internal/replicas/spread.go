@@ -171,9 +171,6 @@ func (m *Manager) countZones(now *survey, isRepeat bool) (n *zoneCount, movable 
 			if !isInOneZone || c.State == state.ChunkDoomed || c.IsHeld() {
 				continue
 			}
-			if m.isRaised(c) { // repair adds the zone, and a new count follows if it cannot
-				continue
-			}
 			n.addChunk(c, zone)
 			// the mount of a later chunk has avoided the other zones, and would do so again at once
 			isDue := c.ID <= n.lastEarly || time.Since(time.Unix(0, c.Changed)) > ThinLife
@@ -189,12 +186,6 @@ func (m *Manager) countZones(now *survey, isRepeat bool) (n *zoneCount, movable 
 		}
 	}
 	return n, movable
-}
-
-func (m *Manager) isRaised(c *state.Chunk) (is bool) {
-	now := m.term.Now()
-	m.term.View(func(v *state.View) { is = v.IsRaised(c, now) })
-	return is
 }
 
 // isGuestsChoice reports whether a chunk's zones do not count for the health yet; see guestsTime.

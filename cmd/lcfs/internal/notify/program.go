@@ -51,6 +51,9 @@ func listPrograms(command string) (names []string) {
 	if strings.Contains(command, "||") { // another program may stand in for a missing one
 		return nil
 	}
+	if strings.Contains(command, ">|") { // a redirection that looks like a pipe
+		return nil
+	}
 	for isFirst := true; ; {
 		match := shellToken.FindStringSubmatch(command)
 		if match == nil {

@@ -30,6 +30,7 @@ func TestFindMissingProgram(t *testing.T) {
 		`there >&2 # ; gone`:             "",
 		`there "$(there "a; b")"`:        "",
 		"there <<END\ngone\nEND":         "",
+		`there >| gone`:                  "",
 		`gone || there`:                  "",
 		`cd /opt; ./gone`:                "",
 		`. /etc/profile; gone`:           "",

@@ -46,6 +46,8 @@ func (s *statusReport) printUpgrade(w io.Writer) {
 		cli.Escape(u.Source), cli.Escape(version.Shorten(u.Version)))
 	if s.Health != status.Healthy { // a restart is one more failure
 		fmt.Fprint(w, ", once the cluster is healthy")
+	} else if s.Chunks.Raised > 0 {
+		fmt.Fprint(w, ", once no further replicas are due")
 	}
 	fmt.Fprintln(w, ":")
 	for _, r := range u.Restarts[:min(len(u.Restarts), maxRestarts)] {
