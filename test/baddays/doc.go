@@ -13,6 +13,8 @@
 //  4. HEALTHY returns, a second message comes, and the disks hold just the wanted replicas.
 //  5. The cluster then survives the loss of a machine, or of a zone if one was in trouble.
 //
+// TestSlowDays has the cells in which a disk stalls again and again (slow_test.go).
+//
 // TestQuietDays checks that an upgrade and reboots send no message.
 //
 // A run gives up on a destination that hangs only after half an hour, and the status is silent
