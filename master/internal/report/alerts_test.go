@@ -152,6 +152,7 @@ func TestStallingDiskCalls(t *testing.T) {
 	calls := listCalls(func(d *diagnosis) {
 		d.Masters[1].DiskStallSeconds = 30
 		d.Chunkservers[0].Warnings = []status.DiskWarning{{Dir: "/a"}, {Dir: "/b", StallSeconds: 40}}
+		d.Chunkservers[1].State, d.Chunkservers[1].Warnings = status.Left, d.Chunkservers[0].Warnings
 	})
 	var got []string
 	for _, r := range calls {

@@ -56,6 +56,9 @@ func (d *diagnosis) checkStallingDisks() (out []status.Reason) {
 		add(m.ID, "", "the disk of "+string(m.ID), "Replace one server", m.DiskStallSeconds)
 	}
 	for _, c := range d.Chunkservers {
+		if c.State == status.Left { // its last report stays
+			continue
+		}
 		for _, w := range c.Warnings {
 			add(c.ID, w.Dir, fmt.Sprintf("disk %s of %s", w.Dir, c.ID), "A disk fails", w.StallSeconds)
 		}
