@@ -131,7 +131,8 @@ type controlStream struct {
 
 func (c *controlStream) makeHello(gossipAddr string) *wire.Attach {
 	hello := &wire.Attach{Boot: c.s.store.Boot(), Addr: c.s.Addr(), Gossip: gossipAddr, Zone: c.s.cfg.Zone,
-		Version: protocol, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process}
+		Version: protocol, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process,
+		AnswersIntroduction: true}
 	newest := c.s.store.NewestLeader()
 	hello.Incarnation, hello.Term, hello.Proof = newest.Incarnation, newest.Term, newest.Proof[:]
 	hello.Shards, hello.Position, hello.Build = true, &wire.LogPosition{}, cmp.Or(c.s.cfg.Version, version.Current())
@@ -156,22 +157,11 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	hello := c.makeHello(gossipAddr)
 	// if Send fails, Recv returns the reason
 	_ = c.stream.Send(&wire.Report{Body: &wire.Report_Attach{Attach: hello}})
-	first, err := c.stream.Recv()
+	first, err := c.awaitAttached(master, hello)
 	if err != nil {
-		err = wire.FromStatus(err)
-		c.refused, c.left = errors.Is(err, lcfs.Fenced), wire.SaidLeft(c.stream)
-		if leader, refused := wire.SaidLeader(c.stream); refused {
-			master.Refused(leader)
-		}
 		return err
 	}
 	a := first.GetAttached()
-	if a == nil {
-		return lcfs.Errorf("attach", lcfs.Unavailable, "the master did not answer as one")
-	}
-	if err := c.acceptLeader(master.Addr, hello, first); err != nil {
-		return err
-	}
 	c.s.setClock(a.Now)
 	c.term, c.since = first.Term, time.Now()
 	c.s.log.Info("attached to the leader", "master", master.Addr, "term", first.Term)
@@ -208,17 +198,55 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	}
 }
 
+// awaitAttached returns the order Attached, if this server and the master accept each other.
+func (c *controlStream) awaitAttached(master *client.Visit, hello *wire.Attach) (*wire.Order, error) {
+	first, err := c.stream.Recv()
+	if first.GetIntroduction() != nil {
+		if err := c.answerIntroduction(c.acceptLeader(master.Addr, hello, first)); err != nil {
+			return nil, err
+		}
+		first, err = c.stream.Recv()
+	}
+	if err != nil {
+		err = wire.FromStatus(err)
+		c.refused, c.left = errors.Is(err, lcfs.Fenced), wire.SaidLeft(c.stream)
+		if leader, refused := wire.SaidLeader(c.stream); refused {
+			master.Refused(leader)
+		}
+		return nil, err
+	}
+	if first.GetAttached() == nil {
+		return nil, lcfs.Errorf("attach", lcfs.Unavailable, "the master did not answer as one")
+	}
+	return first, c.acceptLeader(master.Addr, hello, first)
+}
+
+// answerIntroduction tells the leader whether this server refuses it, and returns the refusal.
+func (c *controlStream) answerIntroduction(refusal error) error {
+	r := &wire.Report{Body: &wire.Report_Introduction{Introduction: &wire.Introduction{}}}
+	if refusal == nil {
+		_ = c.stream.Send(r) // if Send fails, Recv returns the reason
+		return nil
+	}
+	r.Kind = uint32(cmp.Or(lcfs.KindOf(refusal), lcfs.IO))
+	r.Error, _ = wire.Explain(refusal)
+	if c.stream.Send(r) == nil {
+		_, _ = c.stream.Recv() // the leader ends the stream; an earlier end could drop the answer
+	}
+	return refusal
+}
+
 // acceptLeader decides by a master's first order whether to obey it. Kind Fenced.
 func (c *controlStream) acceptLeader(addr string, hello *wire.Attach, first *wire.Order) error {
 	// Restored masters on this machine may be a trial. To obey them would shut out the real ones.
 	if c.isGuess && first.Incarnation != hello.Incarnation {
-		return lcfs.Errorf("attach", lcfs.Fenced, "the master is restored from a backup; to follow it, give --master %s",
-			addr)
+		return lcfs.Errorf("attach", lcfs.Fenced, "the master is restored from a backup, and has a new address").
+			WithRemedy("to follow it, give --master %s", addr)
 	}
 	if err := c.refusePastLeader(first); err != nil {
 		return err
 	}
-	if first.Position.GetSucceeded() != hello.Position.GetSucceeded() {
+	if first.Position != nil && first.Position.Succeeded != hello.Position.GetSucceeded() {
 		c.s.store.SavePosition() // keeps the replaced masters from taking this server back
 	}
 	return nil

@@ -132,6 +132,21 @@ func KnownMasters(dir string) ([]string, error) {
 	return slices.DeleteFunc(strings.Fields(string(b)), isGarbled), nil
 }
 
+// AddMasters adds addresses to those at which the chunkserver with these disks looks for masters
+// from its next start on. It reports whether any address was new.
+func AddMasters(disks, masters []string) (isChanged bool, err error) {
+	known := gatherMasters(disks)
+	added := slices.DeleteFunc(slices.Clone(masters), func(addr string) bool { return slices.Contains(known, addr) })
+	if len(added) == 0 {
+		return false, nil
+	}
+	file := filepath.Join(FindIdentityDisk(disks), mastersFile)
+	if err := disk.Replace(file, formatMasters(append(added, known...))); err != nil {
+		return false, lcfs.E("write masters", lcfs.KindOf(err), err)
+	}
+	return true, nil
+}
+
 // isGarbled reports whether a stored address has rotted. The requests to the other masters would
 // name such an address, and fail.
 func isGarbled(addr string) bool {

@@ -8,7 +8,8 @@
 //   - The other masters. peers.go connects raft, election.go lets callers wait for a leader, and
 //     members.go adds and removes voters. diverged.go and rollback.go handle masters whose states
 //     differ or have gone back. duplicate.go keeps a copy of a running master out.
-//     successor.go stops a master that a restore has replaced, and standby.go hands the lead back.
+//     successor.go keeps a restored master and the old ones apart, and standby.go hands the lead
+//     back.
 //   - One term of the leader. leader.go creates the parts of a term and connects them.
 //     sweep.go drives long changes of the state.
 //

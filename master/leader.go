@@ -67,6 +67,7 @@ func (m *Master) beginTerm(ctx context.Context, number uint64) (*leader, error) 
 		l.term.Stop()
 		return nil, err
 	}
+	l.recordPredecessor()
 	l.term.Go(l.term.WatchStalls)
 	l.startParts()
 	if err := m.gossip.open(m, m.reportSuspect); err != nil {

@@ -227,8 +227,10 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 		}
 	}
 	switch err := m.serve(ctx, forGRPC, forEnrol, forLanes, ready); {
-	case err != nil || m.succession.found.Load() != nil:
+	case err != nil:
 		return err
+	case m.succession.found.Load() != nil:
+		m.succession.recordLateChanges()
 	case m.parting.kept.Load():
 		return m.parting.leaveConsensus()
 	case m.hasMoved.Load():

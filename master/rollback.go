@@ -46,11 +46,11 @@ func newRollback(l *leader) *rollback {
 }
 
 // checkPosition begins a new incarnation if p proves a command that this log lacks. Kinds:
-// Unavailable if another master may still have the command, or from refuseOtherSidesMember;
+// Unavailable if another master may still have the command, or from refuseSuccessorsMember;
 // Unauthenticated if p has no valid proof.
 func (l *rollback) checkPosition(ctx context.Context, p *wire.LogPosition) error {
 	const op = "compare with the masters' log"
-	if err := l.refuseOtherSidesMember(p); err != nil {
+	if err := l.refuseSuccessorsMember(p); err != nil {
 		return err
 	}
 	if !l.term.Lacks(p) {
@@ -88,6 +88,9 @@ func (l *rollback) checkPosition(ctx context.Context, p *wire.LogPosition) error
 // earlier incarnation.
 func (l *rollback) checkMountPosition(ctx context.Context, p *wire.LogPosition) error {
 	const op = "open session"
+	if err := l.refuseBesidePredecessor(); err != nil && l.m.self.Predecessor().SharesAddr {
+		return err // elsewhere, a mount may look at the trial of a backup
+	}
 	err := l.checkPosition(ctx, p)
 	switch {
 	case p == nil:
@@ -158,7 +161,8 @@ func (l *leader) beginIncarnation(incarnation uint32, term uint64, proof []byte)
 	}
 	if want := l.term.Secrets().LeaderProof(incarnation, term); !hmac.Equal(proof, want[:]) {
 		return lcfs.Errorf("attach chunkserver", lcfs.Unauthenticated,
-			"the chunkserver claims without proof to have obeyed a later leader, of incarnation %d and term %d", incarnation, term)
+			"the chunkserver claims without proof to have obeyed a later leader, of incarnation %d and term %d", incarnation, term).
+			WithRemedy("stop the chunkserver, delete the file 'fence' on its disks, and start it again")
 	}
 	l.log.Warn("a chunkserver has obeyed later masters: this cluster begins a new incarnation", "incarnation",
 		incarnation+1)

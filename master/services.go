@@ -317,24 +317,35 @@ func (s controlService) Stream(stream grpc.BidiStreamingServer[wire.Report, wire
 	if a == nil {
 		return wire.ToStatus(lcfs.Errorf(op, lcfs.Invalid, "the first message is no attach"))
 	}
-	err = l.rollback.checkPosition(stream.Context(), a.Position)
+	if err := l.admitChunkserver(stream, lcfs.ServerID(id), a); err != nil {
+		return wire.ToStatus(err)
+	}
+	return wire.ToStatus(l.servers.Serve(stream, lcfs.ServerID(id), a))
+}
+
+// admitChunkserver returns nil once the leader and a chunkserver have accepted each other.
+func (l *leader) admitChunkserver(stream grpc.BidiStreamingServer[wire.Report, wire.Order], id lcfs.ServerID,
+	a *wire.Attach) error {
+	if err := l.refuseBesidePredecessor(); err != nil {
+		return err
+	}
+	err := l.rollback.checkPosition(stream.Context(), a.Position)
 	if lcfs.KindOf(err) == lcfs.Unauthenticated { // a damaged record on its disk must not keep the server out
 		l.log.Warn("a chunkserver's log position has no valid proof and is ignored", "server", id, "err", err)
-		err = nil
+	} else if err != nil {
+		return err
 	}
-	if err == nil {
-		err = l.beginIncarnation(a.Incarnation, a.Term, a.Proof)
+	if err := l.beginIncarnation(a.Incarnation, a.Term, a.Proof); err != nil {
+		l.servers.NoteRefused(id, err)
+		return err
 	}
-	if err == nil {
-		err = l.readmitChunkserver(lcfs.ServerID(id))
+	if err := l.readmitChunkserver(id); err != nil {
+		return err
 	}
-	if err == nil {
-		err = l.recordSuccession()
+	if err := l.servers.Introduce(stream, id, a); err != nil {
+		return err
 	}
-	if err == nil {
-		err = l.servers.Serve(stream, lcfs.ServerID(id), a)
-	}
-	return wire.ToStatus(err)
+	return l.recordSuccession()
 }
 
 // readmitChunkserver enrols a chunkserver that joined after the backup from which the masters were

@@ -32,8 +32,13 @@ import (
 //     under a master's certificate counts, and no call. So a member cannot stop a master, and
 //     neither can a trial at another address.
 //   - A leader refuses a mount or chunkserver that has worked with a successor.
-//   - A restored master at such an address refuses all of them while the old masters answer that
-//     they work, and so becomes no successor. successor_members.go has both refusals.
+//   - A restored master refuses all chunkservers while the old masters answer that they work, and
+//     so becomes no successor. Once it has heard of their leader, only a new restore ends that
+//     refusal. At the address of an old master it also refuses mounts, which come there unasked.
+//     successor_members.go has both refusals.
+//
+// A replaced master counts the commits that its log has from after the restore, and names them in
+// its status and in its mark, where 'lcfs cluster leave' finds them (successor_changes.go).
 //
 // The failures:
 //
@@ -42,6 +47,13 @@ import (
 //   - An answer is lost or late. The next question follows; a succession is never taken back.
 //   - The successor is down at a later start. The file datadir.ReplacedFile stops the master then.
 //     If the power fails before that file is written, the master asks again.
+//   - The restored master restarts, or another master of its side leads. The state has the record
+//     of the old leader. If the power fails before that record, no member was served meanwhile.
+//   - The old masters have lost their majority, and raft still names their leader. An old master
+//     reports a leader only after a new heartbeat. Without one, it counts as working for a limited
+//     time, which covers an election.
+//   - The old masters have 0.6. They report no leader, and answer only a master at one of their
+//     addresses. Their silence then frees the restored master.
 //   - Two masters are restored from one backup. They do not know each other, so neither stops, but
 //     a chunkserver that has obeyed the later one stays with it.
 
@@ -50,10 +62,15 @@ const successorEvery = time.Second
 // successorCheck finds out whether a restore has replaced this master.
 type successorCheck struct {
 	m     *Master
-	found atomic.Pointer[string] // describes the successor
-	end   func()                 // ends the run; set before the master serves
-	// predecessor is the last result of FindWorkingPredecessor; set before the first term.
-	predecessor atomic.Pointer[string]
+	found atomic.Pointer[replacement]
+	end   func() // ends the run; set before the master serves
+}
+
+// replacement is the content of the file datadir.ReplacedFile, which has a line for each text.
+type replacement struct {
+	successor string
+	changes   string // those since the restore; "" if there are none, or if 0.6 has made the file
+	restored  int64  // Unix nanoseconds; not in the file
 }
 
 // readMark reports whether an earlier run has found a successor.
@@ -65,8 +82,16 @@ func (s *successorCheck) readMark() (isReplaced bool, err error) {
 	if err != nil {
 		return false, lcfs.E("start master", lcfs.KindOf(err), err)
 	}
-	s.found.Store(new(state.CleanText(strings.TrimSpace(string(text)))))
+	successor, changes, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
+	s.found.Store(&replacement{successor: state.CleanText(successor), changes: state.CleanText(changes)})
 	return true, nil
+}
+
+func (s *successorCheck) writeMark(r *replacement) {
+	text := strings.TrimSpace(r.successor+"\n"+r.changes) + "\n"
+	if err := s.m.self.Dir.Write(datadir.ReplacedFile, []byte(text)); err != nil {
+		s.m.log.Error("this master cannot record that it was replaced: do not start it again", "err", err)
+	}
 }
 
 // watch asks for a successor until ctx ends. A follower leaves that to its leader.
@@ -84,7 +109,10 @@ func (s *successorCheck) watch(ctx context.Context) {
 // askOtherMasters looks for the masters before and after this one.
 func (s *successorCheck) askOtherMasters(ctx context.Context) {
 	s.stopIfReplaced(ctx)
-	s.predecessor.Store(new(s.m.self.FindWorkingPredecessor(ctx)))
+	s.m.self.AskForPredecessor(ctx)
+	if l := s.m.leading.Load(); l != nil {
+		l.recordPredecessor()
+	}
 }
 
 // stopIfReplaced asks for a successor, and ends the run if one answers.
@@ -93,29 +121,40 @@ func (s *successorCheck) stopIfReplaced(ctx context.Context) {
 	if next == nil {
 		return
 	}
-	text := fmt.Sprintf("%s at %s, which was restored on %s", next.ID, next.Addr, formatRestoreTime(next.Restored))
-	isFirst := s.found.CompareAndSwap(nil, &text)
+	r := &replacement{restored: next.Restored, changes: lateChanges{isIncomplete: true}.describe(),
+		successor: fmt.Sprintf("%s at %s, which was restored on %s", next.ID, next.Addr, formatTime(next.Restored))}
+	isFirst := s.found.CompareAndSwap(nil, r)
 	s.end()
-	if !isFirst {
-		return
-	}
-	if err := s.m.self.Dir.Write(datadir.ReplacedFile, []byte(text+"\n")); err != nil {
-		s.m.log.Error("this master cannot record that it was replaced: do not start it again", "err", err)
+	if isFirst {
+		s.writeMark(r)
 	}
 }
 
-func formatRestoreTime(unixNano int64) string {
+// recordLateChanges completes the mark. Call it when the master confirms no more changes.
+func (s *successorCheck) recordLateChanges() {
+	r := *s.found.Load()
+	r.changes = countLateChanges(s.m.self.Node, r.restored).describe()
+	s.found.Store(&r)
+	s.writeMark(&r)
+}
+
+func formatTime(unixNano int64) string {
 	return time.Unix(0, unixNano).Format("2006-01-02 15:04:05 MST")
 }
 
 // keepReportingSuccessor tells the operator what has happened, until ctx ends. Call it after the
 // run has ended. An exit would only make the service manager start the master again.
 func (s *successorCheck) keepReportingSuccessor(ctx context.Context) error {
-	m := s.m
+	m, found := s.m, s.found.Load()
 	replaced := &admin.Replaced{Reason: status.Reason{Health: status.Unavailable, Server: m.self.ID,
-		What: fmt.Sprintf("%s has stopped, as it was replaced by %s", m.self.ID, *s.found.Load()),
+		What: fmt.Sprintf("%s has stopped, as it was replaced by %s", m.self.ID, found.successor),
 		Remedy: fmt.Sprintf("keep %s, which may have changes that its successor lacks, and "+
 			"see 'The main site comes back' in docs/reference/second-site.md", m.self.Dir.Path)}}
+	if found.changes != "" {
+		replaced.Reason.What += fmt.Sprintf("; %s %s", m.self.ID, found.changes)
+		replaced.Reason.Remedy = fmt.Sprintf("keep %s and the disks of this site's chunkservers, and "+
+			"see 'Save its last changes' in docs/reference/second-site.md", m.self.Dir.Path)
+	}
 	m.log.Error(replaced.Reason.What + "; " + replaced.Reason.Remedy)
 	socket, err := admin.ListenLocal(m.self)
 	if err != nil {

@@ -10,11 +10,15 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// recordSuccession makes a restored master the successor of the earlier ones. It comes before a
-// chunkserver gets its first order, whose log position then names the succession.
+// recordSuccession makes a restored master the successor of the earlier ones. It comes after a
+// chunkserver has accepted the master, and before the first order with a log position, which then
+// names the succession.
 func (l *leader) recordSuccession() error {
+	if err := l.refuseBesidePredecessor(); err != nil { // the chunkserver may have taken long to answer
+		return err
+	}
 	own := l.term.Lineage()
-	if own.Succeeded == own.Restored || !l.term.ClusterReaches(state.WithSnapshots) {
+	if !own.AwaitsSuccession() || !l.term.ClusterReaches(state.WithSnapshots) {
 		return nil
 	}
 	if _, err := l.term.Propose(own.RecordSuccession()); err != nil {
@@ -25,25 +29,50 @@ func (l *leader) recordSuccession() error {
 	return nil
 }
 
-// describePredecessor returns a reason if this master is restored, and the old masters still work.
-func (l *leader) describePredecessor() []status.Reason {
-	addr := *l.m.succession.predecessor.Load()
-	if addr == "" {
-		return nil
+// recordPredecessor stores that the old masters have had a leader beside this restored one. After a
+// failure, the next question to the other masters repeats it.
+func (l *leader) recordPredecessor() {
+	var stored state.Predecessor
+	l.term.View(func(v *state.View) { stored = v.Predecessor() })
+	heard := l.m.self.Predecessor()
+	if !heard.HasLeader || heard == stored || !l.term.ClusterReaches(state.WithSnapshots) {
+		return
 	}
-	return []status.Reason{{Health: status.Unavailable, Server: l.term.ID,
-		What: fmt.Sprintf("the restored %s serves nothing, as the old masters still work, one of them at %s", l.term.ID, addr),
-		Remedy: "stop this master, and see 'Replace one server' in docs/12-repair.md; " +
-			"to lose all changes since the backup instead, stop the old masters"}}
+	if _, err := l.term.Propose(l.term.Lineage().RecordPredecessor(heard)); err != nil {
+		l.log.Warn("the old masters work, and this master cannot record that", "err", err)
+		return
+	}
+	l.log.Warn("the old masters work: this restored master takes no chunkserver", "master", heard.Addr)
 }
 
-// refuseOtherSidesMember refuses a mount or chunkserver that belongs to the masters before or after
-// these. Kind Unavailable, so that the member goes on searching.
-func (l *rollback) refuseOtherSidesMember(p *wire.LogPosition) error {
+// describePredecessor returns a reason if this master is restored, and the old masters work or have
+// worked beside it.
+func (l *leader) describePredecessor() []status.Reason {
+	p := l.m.self.Predecessor()
+	if p.Addr == "" {
+		return nil
+	}
+	refuses, why := "takes no chunkserver", "still work"
+	if p.SharesAddr {
+		refuses = "serves nothing"
+	}
+	remedy := "wait until they have had no leader for 15 s; if they keep working, stop this master"
+	if p.HasLeader {
+		why = "have worked since the restore"
+		remedy = "stop this master; to lose all changes since the backup instead, stop all masters and restore again"
+	}
+	return []status.Reason{{Health: status.Unavailable, Server: l.term.ID,
+		What:   fmt.Sprintf("the restored %s %s, as the old masters %s, one of them at %s", l.term.ID, refuses, why, p.Addr),
+		Remedy: remedy + ": see 'The old masters still work' in docs/12-repair.md"}}
+}
+
+// refuseBesidePredecessor refuses a member because the old masters work. Kind Unavailable, so that
+// the member goes on searching.
+func (l *leader) refuseBesidePredecessor() error {
 	if reasons := l.describePredecessor(); len(reasons) > 0 {
 		return lcfs.Errorf("find leader", lcfs.Unavailable, "%s", reasons[0].What)
 	}
-	return l.refuseSuccessorsMember(p)
+	return nil
 }
 
 // refuseSuccessorsMember refuses a mount or chunkserver that has worked with a successor of these
@@ -56,7 +85,7 @@ func (l *rollback) refuseSuccessorsMember(p *wire.LogPosition) error {
 	}
 	reason := &status.Reason{Health: status.AtRisk,
 		What: fmt.Sprintf("masters that were restored on %s have replaced these, and get no change that is made here",
-			formatRestoreTime(p.Succeeded)),
+			formatTime(p.Succeeded)),
 		Remedy: "stop these masters, and see 'The main site comes back' in docs/reference/second-site.md; " +
 			"if the restored masters are gone for good, see 'Undo a take-over' in docs/reference/second-site.md"}
 	if l.refused.Swap(&refusal{reason, time.Now()}) == nil {

@@ -52,6 +52,23 @@ func (r *restorableCluster) startRestored(id lcfs.ServerID, addr string) (m *Mas
 	return start(r.t, c)
 }
 
+func (r *restorableCluster) stopOldMasters() {
+	r.stops[0]()
+	r.stops[1]()
+}
+
+// startOldMasters starts the two old masters again, and returns their leader.
+func (r *restorableCluster) startOldMasters() *Master {
+	var masters [2]*Master
+	var starting sync.WaitGroup
+	for i := range masters {
+		starting.Go(func() { masters[i], r.stops[i] = start(r.t, r.configs[i]) })
+	}
+	starting.Wait()
+	r.first = awaitLeading(r.t, masters[:]...).m
+	return r.first
+}
+
 // wantUndisturbed checks that the first master leads, after it has had time for some questions.
 func (r *restorableCluster) wantUndisturbed() *leader {
 	r.t.Helper()
@@ -67,8 +84,9 @@ func hasReasonWith(s *status.Cluster, text string) bool {
 	return slices.ContainsFunc(s.Reasons, func(r status.Reason) bool { return strings.Contains(r.What, text) })
 }
 
-// TestSuccessorStopsMasters: a restored master serves nothing while the old ones work. Once it has
-// a chunkserver, it stops them, under any name, and although they have the later incarnation.
+// TestSuccessorStopsMasters: a restored master serves nothing while the old ones work. Once a new
+// restore has a chunkserver, it stops them, under any name, and although they have the later
+// incarnation.
 func TestSuccessorStopsMasters(t *testing.T) {
 	t.Parallel()
 	for _, id := range []lcfs.ServerID{"master-3", "master-1"} {
@@ -82,9 +100,9 @@ func TestSuccessorStopsMasters(t *testing.T) {
 			}
 			newMount(t, next).wantHello(&wire.Hello{}, lcfs.Unavailable)
 
-			r.stops[0]()
-			r.stops[1]()
-			time.Sleep(2 * successorEvery)
+			r.stopOldMasters()
+			stop()
+			next, stop = r.startRestored(id, r.configs[2].Listen)
 			newServer(t, next, "cs-1", 1)
 			for range 2 { // the second time, the successor is down
 				for _, c := range r.configs[:2] {
@@ -103,8 +121,10 @@ func TestTrialStopsNoMaster(t *testing.T) { inVirtualTime(t, testTrialStopsNoMas
 
 func testTrialStopsNoMaster(t *testing.T) {
 	r := newRestorableCluster(t)
+	r.stopOldMasters()
 	trial, _ := r.startRestored("master-3", freeAddress(t))
 	newServer(t, trial, "cs-1", 1)
+	r.startOldMasters()
 	trial.self.FindLeader(t.Context()) // passes on its address
 	mustRestore(t, r.first.leading.Load().beginNextIncarnation(1))
 	r.wantUndisturbed()
@@ -114,6 +134,126 @@ func testTrialStopsNoMaster(t *testing.T) {
 	stop()
 	claimSuccession(t, r.configs[2].Listen, trial.self.Dir.Identity)
 	harness.Await(t, "the same claim of a master to count", func() bool { return r.first.succession.found.Load() != nil })
+}
+
+// tryToAttach returns the answer of a master to a new chunkserver.
+func tryToAttach(t *testing.T, m *Master, id string) error {
+	conn := mustGet(memnet.Of(t).Master(join(t, m, lcfs.RoleChunkserver, id))(m.Addr()))
+	defer conn.Close()
+	stream := mustGet(wire.NewControlClient(conn).Stream(t.Context()))
+	mustRestore(t, stream.Send(&wire.Report{Body: &wire.Report_Attach{Attach: &wire.Attach{Boot: 1, Addr: "127.0.0.1:1"}}}))
+	_, err := stream.Recv()
+	return wire.FromStatus(err)
+}
+
+// TestOnlyNewRestoreTakesOver: a restored master that has heard of the old leader takes no
+// chunkserver, at any address, although the old masters fall silent and it restarts. Only a trial
+// at another address serves mounts. Its own backup makes a master that is free.
+func TestOnlyNewRestoreTakesOver(t *testing.T) {
+	t.Parallel()
+	for name, forMounts := range map[string]lcfs.Kind{"in place": lcfs.Unavailable, "trial": 0} {
+		runCase(t, name, func(t *testing.T) {
+			r := newRestorableCluster(t)
+			newServer(t, r.first, "cs-0", 1)
+			r.backup.Reset()
+			mustRestore(t, admin.Backup(r.first.self, &r.backup))
+			addr := r.configs[2].Listen
+			if name == "trial" {
+				addr = freeAddress(t)
+			}
+			next, stop := r.startRestored("master-3", addr)
+			if s := next.leading.Load().reporter.Status(); strings.Contains(fmt.Sprint(s.Reasons), "lcfs-chunkserver.master") {
+				t.Errorf("the status sends chunkservers to a master that takes none: %+v", s.Reasons)
+			}
+			r.stopOldMasters()
+			for _, server := range []string{"cs-1", "cs-2"} {
+				time.Sleep(time.Minute)
+				if err := tryToAttach(t, next, server); lcfs.KindOf(err) != lcfs.Unavailable {
+					t.Fatalf("%s gets %v, want a refusal", server, err)
+				}
+				if s := next.leading.Load().reporter.Status(); !hasReasonWith(s, "have worked since the restore") {
+					t.Errorf("the status misses the old masters: %+v", s.Reasons)
+				}
+				newMount(t, next).wantHello(&wire.Hello{}, forMounts)
+				stop()
+				next, stop = start(t, next.cfg)
+			}
+			r.backup.Reset()
+			mustRestore(t, admin.Backup(next.self, &r.backup))
+			stop()
+			next, _ = r.startRestored("master-3", addr)
+			mustRestore(t, tryToAttach(t, next, "cs-3"))
+		})
+	}
+}
+
+// TestRestoreBesideLeaderlessMaster: the operator restores the leader, whose follower still names
+// it. The restored master only waits for an election. A master that joins it is no old one.
+func TestRestoreBesideLeaderlessMaster(t *testing.T) {
+	inVirtualTime(t, testRestoreBesideLeaderlessMaster)
+}
+
+func testRestoreBesideLeaderlessMaster(t *testing.T) {
+	r := newRestorableCluster(t)
+	time.Sleep(2 * time.Second)
+	r.stops[0]()
+	next, _ := r.startRestored("master-1", r.configs[0].Listen)
+	if err := tryToAttach(t, next, "cs-1"); lcfs.KindOf(err) != lcfs.Unavailable {
+		t.Fatalf("during the election, a chunkserver gets %v", err)
+	}
+	c := testConfig(t)
+	c.ID = "master-4"
+	mustRestore(t, Join(t.Context(), c, mustGet(next.CreateToken(lcfs.RoleMaster, time.Minute))))
+	start(t, c)
+	time.Sleep(20 * time.Second)
+	mustRestore(t, tryToAttach(t, next, "cs-2"))
+}
+
+// TestReplacedMasterNamesChanges: the old masters commit before the restore, and then some times
+// while their successor is down. They restart before they hear of it.
+func TestReplacedMasterNamesChanges(t *testing.T) {
+	t.Parallel()
+	for _, count := range []int{0, 3} {
+		runCase(t, fmt.Sprint(count), func(t *testing.T) {
+			r := newRestorableCluster(t)
+			createFiles := func(count int) {
+				f := newMount(t, r.first)
+				f.wantHello(&wire.Hello{}, 0)
+				for range count {
+					root, _ := f.inode(lcfs.RootIno)
+					ino := f.newRange()
+					f.must(commit(create(root, ino, fmt.Sprintf("%032d", ino))))
+					time.Sleep(time.Second)
+				}
+				f.cancel()
+			}
+			createFiles(1)
+			r.stopOldMasters()
+			next, stop := r.startRestored("master-3", r.configs[2].Listen)
+			newServer(t, next, "cs-1", 1)
+			stop()
+			r.startOldMasters()
+			time.Sleep(time.Minute)
+			began := time.Now()
+			createFiles(count)
+			r.stopOldMasters()
+			start(t, next.cfg)
+
+			want := "may have changes that its successor lacks"
+			if count > 0 {
+				const layout = "2006-01-02 15:04:05 MST"
+				want = fmt.Sprintf("has confirmed 3 changes of files since the restore, from %s to %s", began.Format(layout),
+					began.Add(2*time.Second).Format(layout))
+			}
+			for _, c := range slices.Repeat(r.configs[:2], 2) { // the second time, the mark answers
+				startDuplicateMaster(t, c, want)()
+				mark := string(mustGet(os.ReadFile(filepath.Join(c.Dir, datadir.ReplacedFile))))
+				if _, changes, _ := strings.Cut(mark, "\n"); strings.HasPrefix(changes, want) != (count > 0) {
+					t.Errorf("the mark of %s is %q", c.ID, mark)
+				}
+			}
+		})
+	}
 }
 
 type falseSuccessor struct{ wire.UnimplementedAdminServer }

@@ -114,9 +114,18 @@ type Chunkserver struct {
 	Leaving     bool   `json:"-"` // a drain is under way, whatever the State
 	Silence     string `json:"-"` // the result of the leader's last probe, if that failed
 
+	Refusal *Refusal `json:"-"` // the server runs, and does not attach; its State is Dead
+
 	PortsJudged  bool   `json:"-"` // the server has run long enough for Unreached to count
 	WasUnreached bool   `json:"-"` // the last recorded judgement, if PortsJudged is false
 	ClosedGossip string `json:"-"` // HOST:PORT of its gossip, if the leader cannot connect to it
+}
+
+// Refusal says that a chunkserver or the leader refuses the other.
+type Refusal struct {
+	Why       string // a sentence without its subject, the chunkserver
+	Remedy    string
+	NeedsAddr bool // the server obeys this leader only if its settings name the leader's address
 }
 
 // FastDisks describes the working fast disks of a chunkserver together.

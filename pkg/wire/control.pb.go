@@ -7801,6 +7801,7 @@ type Report struct {
 	//	*Report_DoubtedChunk
 	//	*Report_Offer
 	//	*Report_Reinstated
+	//	*Report_Introduction
 	Body          isReport_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7954,6 +7955,15 @@ func (x *Report) GetReinstated() *Reinstated {
 	return nil
 }
 
+func (x *Report) GetIntroduction() *Introduction {
+	if x != nil {
+		if x, ok := x.Body.(*Report_Introduction); ok {
+			return x.Introduction
+		}
+	}
+	return nil
+}
+
 type isReport_Body interface {
 	isReport_Body()
 }
@@ -8000,6 +8010,10 @@ type Report_Reinstated struct {
 	Reinstated *Reinstated `protobuf:"bytes,13,opt,name=reinstated,proto3,oneof"`
 }
 
+type Report_Introduction struct {
+	Introduction *Introduction `protobuf:"bytes,15,opt,name=introduction,proto3,oneof"` // answers that order; with a kind, the server refuses this leader
+}
+
 func (*Report_Attach) isReport_Body() {}
 
 func (*Report_Inventory) isReport_Body() {}
@@ -8020,26 +8034,29 @@ func (*Report_Offer) isReport_Body() {}
 
 func (*Report_Reinstated) isReport_Body() {}
 
+func (*Report_Introduction) isReport_Body() {}
+
 type Attach struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Boot          uint64                 `protobuf:"varint,1,opt,name=boot,proto3" json:"boot,omitempty"`
-	Addr          string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
-	Gossip        string                 `protobuf:"bytes,3,opt,name=gossip,proto3" json:"gossip,omitempty"`
-	Zone          string                 `protobuf:"bytes,4,opt,name=zone,proto3" json:"zone,omitempty"`
-	Version       string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
-	Incarnation   uint32                 `protobuf:"varint,6,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Term          uint64                 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
-	Proof         []byte                 `protobuf:"bytes,9,opt,name=proof,proto3" json:"proof,omitempty"` // of the newest leader that it has obeyed
-	Usage         *Usage                 `protobuf:"bytes,8,opt,name=usage,proto3" json:"usage,omitempty"`
-	Servers       *KnownServers          `protobuf:"bytes,12,opt,name=servers,proto3" json:"servers,omitempty"`   // missing: the server takes only whole lists of chunkservers
-	Position      *LogPosition           `protobuf:"bytes,13,opt,name=position,proto3" json:"position,omitempty"` // the newest that any leader has sent
-	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`         // the name of its machine
-	Process       uint64                 `protobuf:"fixed64,16,opt,name=process,proto3" json:"process,omitempty"` // random for each start: tells a server from a copy of it; older servers send 0
-	Shards        bool                   `protobuf:"varint,17,opt,name=shards,proto3" json:"shards,omitempty"`    // the server stores and decodes shards
-	Build         string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`       // as in Hello
-	Group         uint32                 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Boot                uint64                 `protobuf:"varint,1,opt,name=boot,proto3" json:"boot,omitempty"`
+	Addr                string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
+	Gossip              string                 `protobuf:"bytes,3,opt,name=gossip,proto3" json:"gossip,omitempty"`
+	Zone                string                 `protobuf:"bytes,4,opt,name=zone,proto3" json:"zone,omitempty"`
+	Version             string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
+	Incarnation         uint32                 `protobuf:"varint,6,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Term                uint64                 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
+	Proof               []byte                 `protobuf:"bytes,9,opt,name=proof,proto3" json:"proof,omitempty"` // of the newest leader that it has obeyed
+	Usage               *Usage                 `protobuf:"bytes,8,opt,name=usage,proto3" json:"usage,omitempty"`
+	Servers             *KnownServers          `protobuf:"bytes,12,opt,name=servers,proto3" json:"servers,omitempty"`                                                     // missing: the server takes only whole lists of chunkservers
+	Position            *LogPosition           `protobuf:"bytes,13,opt,name=position,proto3" json:"position,omitempty"`                                                   // the newest that any leader has sent
+	Host                string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                                                           // the name of its machine
+	Process             uint64                 `protobuf:"fixed64,16,opt,name=process,proto3" json:"process,omitempty"`                                                   // random for each start: tells a server from a copy of it; older servers send 0
+	Shards              bool                   `protobuf:"varint,17,opt,name=shards,proto3" json:"shards,omitempty"`                                                      // the server stores and decodes shards
+	Build               string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`                                                         // as in Hello
+	AnswersIntroduction bool                   `protobuf:"varint,19,opt,name=answers_introduction,json=answersIntroduction,proto3" json:"answers_introduction,omitempty"` // the server knows Introduction; servers up to 0.6 do not
+	Group               uint32                 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Attach) Reset() {
@@ -8175,6 +8192,13 @@ func (x *Attach) GetBuild() string {
 		return x.Build
 	}
 	return ""
+}
+
+func (x *Attach) GetAnswersIntroduction() bool {
+	if x != nil {
+		return x.AnswersIntroduction
+	}
+	return false
 }
 
 func (x *Attach) GetGroup() uint32 {
@@ -8916,6 +8940,7 @@ type Order struct {
 	//	*Order_Distrust
 	//	*Order_GetInventory
 	//	*Order_Reinstate
+	//	*Order_Introduction
 	Body          isOrder_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9090,6 +9115,15 @@ func (x *Order) GetReinstate() *Reinstate {
 	return nil
 }
 
+func (x *Order) GetIntroduction() *Introduction {
+	if x != nil {
+		if x, ok := x.Body.(*Order_Introduction); ok {
+			return x.Introduction
+		}
+	}
+	return nil
+}
+
 type isOrder_Body interface {
 	isOrder_Body()
 }
@@ -9134,6 +9168,10 @@ type Order_Reinstate struct {
 	Reinstate *Reinstate `protobuf:"bytes,16,opt,name=reinstate,proto3,oneof"`
 }
 
+type Order_Introduction struct {
+	Introduction *Introduction `protobuf:"bytes,19,opt,name=introduction,proto3,oneof"`
+}
+
 func (*Order_Attached) isOrder_Body() {}
 
 func (*Order_Keys) isOrder_Body() {}
@@ -9154,6 +9192,45 @@ func (*Order_GetInventory) isOrder_Body() {}
 
 func (*Order_Reinstate) isOrder_Body() {}
 
+func (*Order_Introduction) isOrder_Body() {}
+
+// Introduction comes before Attached, and asks whether the server would obey this leader. It has no position.
+type Introduction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Introduction) Reset() {
+	*x = Introduction{}
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Introduction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Introduction) ProtoMessage() {}
+
+func (x *Introduction) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
+func (*Introduction) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+}
+
 type Attached struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Now           int64                  `protobuf:"varint,1,opt,name=now,proto3" json:"now,omitempty"`
@@ -9167,7 +9244,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9179,7 +9256,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9192,7 +9269,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -9240,7 +9317,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9252,7 +9329,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9265,7 +9342,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -9288,7 +9365,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9300,7 +9377,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9313,7 +9390,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -9347,7 +9424,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9359,7 +9436,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9372,7 +9449,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -9404,7 +9481,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9416,7 +9493,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9429,7 +9506,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -9492,7 +9569,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9504,7 +9581,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9517,7 +9594,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -9553,7 +9630,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9565,7 +9642,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9578,7 +9655,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -9606,7 +9683,7 @@ type Offer struct {
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9618,7 +9695,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9631,7 +9708,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Offer) GetChunks() []uint64 {
@@ -9652,7 +9729,7 @@ type Reinstate struct {
 
 func (x *Reinstate) Reset() {
 	*x = Reinstate{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9664,7 +9741,7 @@ func (x *Reinstate) String() string {
 func (*Reinstate) ProtoMessage() {}
 
 func (x *Reinstate) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9677,7 +9754,7 @@ func (x *Reinstate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reinstate.ProtoReflect.Descriptor instead.
 func (*Reinstate) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Reinstate) GetChunks() []*Lack {
@@ -9700,7 +9777,7 @@ type Lack struct {
 
 func (x *Lack) Reset() {
 	*x = Lack{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9712,7 +9789,7 @@ func (x *Lack) String() string {
 func (*Lack) ProtoMessage() {}
 
 func (x *Lack) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9725,7 +9802,7 @@ func (x *Lack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lack.ProtoReflect.Descriptor instead.
 func (*Lack) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Lack) GetChunk() uint64 {
@@ -9772,7 +9849,7 @@ type Reinstated struct {
 
 func (x *Reinstated) Reset() {
 	*x = Reinstated{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9784,7 +9861,7 @@ func (x *Reinstated) String() string {
 func (*Reinstated) ProtoMessage() {}
 
 func (x *Reinstated) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9797,7 +9874,7 @@ func (x *Reinstated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reinstated.ProtoReflect.Descriptor instead.
 func (*Reinstated) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Reinstated) GetReplicas() uint32 {
@@ -9817,7 +9894,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9829,7 +9906,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9842,7 +9919,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -9865,7 +9942,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9877,7 +9954,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9890,7 +9967,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -9979,7 +10056,7 @@ type ShareNoteRequest struct {
 
 func (x *ShareNoteRequest) Reset() {
 	*x = ShareNoteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9991,7 +10068,7 @@ func (x *ShareNoteRequest) String() string {
 func (*ShareNoteRequest) ProtoMessage() {}
 
 func (x *ShareNoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10004,7 +10081,7 @@ func (x *ShareNoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareNoteRequest.ProtoReflect.Descriptor instead.
 func (*ShareNoteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ShareNoteRequest) GetNote() *Note {
@@ -10060,7 +10137,7 @@ type ShareNoteReply struct {
 
 func (x *ShareNoteReply) Reset() {
 	*x = ShareNoteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10072,7 +10149,7 @@ func (x *ShareNoteReply) String() string {
 func (*ShareNoteReply) ProtoMessage() {}
 
 func (x *ShareNoteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10085,7 +10162,7 @@ func (x *ShareNoteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareNoteReply.ProtoReflect.Descriptor instead.
 func (*ShareNoteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ShareNoteReply) GetNotes() []*Note {
@@ -10117,7 +10194,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10129,7 +10206,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10142,7 +10219,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Note) GetTold() []byte {
@@ -10198,7 +10275,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10210,7 +10287,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10223,7 +10300,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ListSnapshotsRequest) GetVolume() uint32 {
@@ -10251,7 +10328,7 @@ type RetentionChange struct {
 
 func (x *RetentionChange) Reset() {
 	*x = RetentionChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10263,7 +10340,7 @@ func (x *RetentionChange) String() string {
 func (*RetentionChange) ProtoMessage() {}
 
 func (x *RetentionChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10276,7 +10353,7 @@ func (x *RetentionChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionChange.ProtoReflect.Descriptor instead.
 func (*RetentionChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RetentionChange) GetSchedule() map[string]string {
@@ -10306,7 +10383,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10318,7 +10395,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10331,7 +10408,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -10380,7 +10457,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10392,7 +10469,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10405,7 +10482,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -10440,7 +10517,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10452,7 +10529,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10465,7 +10542,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -10491,7 +10568,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10503,7 +10580,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10516,7 +10593,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -10534,7 +10611,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10546,7 +10623,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10559,7 +10636,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -10571,7 +10648,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10583,7 +10660,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10596,7 +10673,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -10614,7 +10691,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10626,7 +10703,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10639,7 +10716,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 type RecordOffsiteRequest struct {
@@ -10658,7 +10735,7 @@ type RecordOffsiteRequest struct {
 
 func (x *RecordOffsiteRequest) Reset() {
 	*x = RecordOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10670,7 +10747,7 @@ func (x *RecordOffsiteRequest) String() string {
 func (*RecordOffsiteRequest) ProtoMessage() {}
 
 func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10683,7 +10760,7 @@ func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RecordOffsiteRequest) GetAddress() string {
@@ -10762,7 +10839,7 @@ type OffsiteOutcome struct {
 
 func (x *OffsiteOutcome) Reset() {
 	*x = OffsiteOutcome{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10774,7 +10851,7 @@ func (x *OffsiteOutcome) String() string {
 func (*OffsiteOutcome) ProtoMessage() {}
 
 func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10787,7 +10864,7 @@ func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteOutcome.ProtoReflect.Descriptor instead.
 func (*OffsiteOutcome) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *OffsiteOutcome) GetCopyTime() int64 {
@@ -10886,7 +10963,7 @@ type OffsiteLosses struct {
 
 func (x *OffsiteLosses) Reset() {
 	*x = OffsiteLosses{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10898,7 +10975,7 @@ func (x *OffsiteLosses) String() string {
 func (*OffsiteLosses) ProtoMessage() {}
 
 func (x *OffsiteLosses) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10911,7 +10988,7 @@ func (x *OffsiteLosses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLosses.ProtoReflect.Descriptor instead.
 func (*OffsiteLosses) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *OffsiteLosses) GetFiles() uint64 {
@@ -10995,7 +11072,7 @@ type OffsiteDisk struct {
 
 func (x *OffsiteDisk) Reset() {
 	*x = OffsiteDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11007,7 +11084,7 @@ func (x *OffsiteDisk) String() string {
 func (*OffsiteDisk) ProtoMessage() {}
 
 func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11020,7 +11097,7 @@ func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteDisk.ProtoReflect.Descriptor instead.
 func (*OffsiteDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *OffsiteDisk) GetLedger() uint32 {
@@ -11059,7 +11136,7 @@ type RecordOffsiteReply struct {
 
 func (x *RecordOffsiteReply) Reset() {
 	*x = RecordOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11071,7 +11148,7 @@ func (x *RecordOffsiteReply) String() string {
 func (*RecordOffsiteReply) ProtoMessage() {}
 
 func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11084,7 +11161,7 @@ func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteReply.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *RecordOffsiteReply) GetKnown() bool {
@@ -11139,7 +11216,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11151,7 +11228,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11164,7 +11241,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -11213,7 +11290,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11225,7 +11302,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11238,7 +11315,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -11404,14 +11481,15 @@ func (x *UnderstandsReply) GetRestored() int64 {
 
 type LineageRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Addr          string                 `protobuf:"bytes,1,opt,name=addr,proto3" json:"addr,omitempty"`
+	Addr          string                 `protobuf:"bytes,1,opt,name=addr,proto3" json:"addr,omitempty"`          // of the caller
+	Restored      int64                  `protobuf:"varint,2,opt,name=restored,proto3" json:"restored,omitempty"` // of a restored caller that asks whether earlier masters work; otherwise 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LineageRequest) Reset() {
 	*x = LineageRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11423,7 +11501,7 @@ func (x *LineageRequest) String() string {
 func (*LineageRequest) ProtoMessage() {}
 
 func (x *LineageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11436,7 +11514,7 @@ func (x *LineageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LineageRequest.ProtoReflect.Descriptor instead.
 func (*LineageRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *LineageRequest) GetAddr() string {
@@ -11446,19 +11524,29 @@ func (x *LineageRequest) GetAddr() string {
 	return ""
 }
 
+func (x *LineageRequest) GetRestored() int64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
+}
+
 // LineageReply has a state.Lineage: the times of the last restore, and of the last one whose master has had a chunkserver.
 type LineageReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Restored      int64                  `protobuf:"varint,1,opt,name=restored,proto3" json:"restored,omitempty"`
 	Succeeded     int64                  `protobuf:"varint,2,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	WorksWithAddr bool                   `protobuf:"varint,3,opt,name=works_with_addr,json=worksWithAddr,proto3" json:"works_with_addr,omitempty"` // this master has lately had a leader, and one of its masters has the caller's address
+	// Only a master from before LineageRequest.restored sends these, and none up to 0.6.
+	Works         bool `protobuf:"varint,4,opt,name=works,proto3" json:"works,omitempty"`                          // this master has lately had a leader
+	HasLeader     bool `protobuf:"varint,5,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"` // its leader has worked after the question came
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LineageReply) Reset() {
 	*x = LineageReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11470,7 +11558,7 @@ func (x *LineageReply) String() string {
 func (*LineageReply) ProtoMessage() {}
 
 func (x *LineageReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11483,7 +11571,7 @@ func (x *LineageReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LineageReply.ProtoReflect.Descriptor instead.
 func (*LineageReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *LineageReply) GetRestored() int64 {
@@ -11507,6 +11595,20 @@ func (x *LineageReply) GetWorksWithAddr() bool {
 	return false
 }
 
+func (x *LineageReply) GetWorks() bool {
+	if x != nil {
+		return x.Works
+	}
+	return false
+}
+
+func (x *LineageReply) GetHasLeader() bool {
+	if x != nil {
+		return x.HasLeader
+	}
+	return false
+}
+
 // FindOriginalRequest asks whether another process runs as the master `id`. Any other master passes
 // the question on, once, to the address that its state has for `id`.
 type FindOriginalRequest struct {
@@ -11524,7 +11626,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11536,7 +11638,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11549,7 +11651,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -11613,7 +11715,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11625,7 +11727,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11638,7 +11740,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -11670,7 +11772,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11682,7 +11784,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11695,7 +11797,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 type IdentifyClusterReply struct {
@@ -11708,7 +11810,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11720,7 +11822,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11733,7 +11835,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -11758,7 +11860,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11770,7 +11872,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11783,7 +11885,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 // OffsiteLock has an offsite.Memory; masters of 0.4 send only its incarnation. A new incarnation ends the lock.
@@ -11800,7 +11902,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11812,7 +11914,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11825,7 +11927,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -11872,7 +11974,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11884,7 +11986,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11897,7 +11999,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -11920,7 +12022,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11932,7 +12034,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11945,7 +12047,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -11991,7 +12093,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12003,7 +12105,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12016,7 +12118,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -12071,7 +12173,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12083,7 +12185,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12096,7 +12198,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -12122,7 +12224,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12134,7 +12236,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12147,7 +12249,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -12167,7 +12269,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12179,7 +12281,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12192,7 +12294,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -12218,7 +12320,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12230,7 +12332,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12243,7 +12345,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -12266,7 +12368,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12278,7 +12380,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12291,7 +12393,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -12340,7 +12442,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12352,7 +12454,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12365,7 +12467,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -12391,7 +12493,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12403,7 +12505,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12416,7 +12518,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -12440,7 +12542,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12452,7 +12554,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12465,7 +12567,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -12507,7 +12609,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12519,7 +12621,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12532,7 +12634,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -12568,7 +12670,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12580,7 +12682,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12593,7 +12695,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -12630,7 +12732,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12642,7 +12744,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12655,7 +12757,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -12697,7 +12799,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12709,7 +12811,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12722,7 +12824,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -12755,7 +12857,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12767,7 +12869,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12780,7 +12882,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *SetVolumeReply) GetWarning() string {
@@ -12800,7 +12902,7 @@ type SuspendVolumeRequest struct {
 
 func (x *SuspendVolumeRequest) Reset() {
 	*x = SuspendVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12812,7 +12914,7 @@ func (x *SuspendVolumeRequest) String() string {
 func (*SuspendVolumeRequest) ProtoMessage() {}
 
 func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12825,7 +12927,7 @@ func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *SuspendVolumeRequest) GetNumber() uint32 {
@@ -12851,7 +12953,7 @@ type SuspendVolumeReply struct {
 
 func (x *SuspendVolumeReply) Reset() {
 	*x = SuspendVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12863,7 +12965,7 @@ func (x *SuspendVolumeReply) String() string {
 func (*SuspendVolumeReply) ProtoMessage() {}
 
 func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12876,7 +12978,7 @@ func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeReply.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *SuspendVolumeReply) GetUnflushed() []string {
@@ -12896,7 +12998,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12908,7 +13010,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12921,7 +13023,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -12944,7 +13046,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12956,7 +13058,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12969,7 +13071,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -13010,7 +13112,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13022,7 +13124,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13035,7 +13137,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -13061,7 +13163,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13073,7 +13175,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13086,7 +13188,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -13105,7 +13207,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13117,7 +13219,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13130,7 +13232,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -13148,7 +13250,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13160,7 +13262,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13173,7 +13275,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 type ListTokensReply struct {
@@ -13185,7 +13287,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13197,7 +13299,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13210,7 +13312,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -13235,7 +13337,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13247,7 +13349,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13260,7 +13362,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ListedToken) GetId() string {
@@ -13317,7 +13419,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13329,7 +13431,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13342,7 +13444,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -13385,7 +13487,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13397,7 +13499,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13410,7 +13512,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -13447,7 +13549,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13459,7 +13561,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13472,7 +13574,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -13513,7 +13615,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13525,7 +13627,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13538,7 +13640,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -13566,7 +13668,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13578,7 +13680,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13591,7 +13693,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -13617,7 +13719,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13629,7 +13731,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13642,7 +13744,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -13661,7 +13763,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13673,7 +13775,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13686,7 +13788,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -13706,7 +13808,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13718,7 +13820,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13731,7 +13833,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -13754,7 +13856,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13766,7 +13868,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13779,7 +13881,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -13813,7 +13915,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13825,7 +13927,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13838,7 +13940,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -13864,7 +13966,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13876,7 +13978,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13889,7 +13991,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -13909,7 +14011,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13921,7 +14023,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13934,7 +14036,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -13959,7 +14061,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13971,7 +14073,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13984,7 +14086,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 // fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
@@ -13998,7 +14100,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14010,7 +14112,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14023,7 +14125,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -14050,7 +14152,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14062,7 +14164,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14075,7 +14177,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -14102,7 +14204,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14114,7 +14216,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14127,7 +14229,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -14157,7 +14259,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14169,7 +14271,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14182,7 +14284,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -14225,7 +14327,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14237,7 +14339,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14250,7 +14352,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -14278,7 +14380,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14290,7 +14392,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14303,7 +14405,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -14329,7 +14431,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14341,7 +14443,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14354,7 +14456,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -14376,7 +14478,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14388,7 +14490,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14401,7 +14503,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -14445,7 +14547,7 @@ type RefillRoom struct {
 
 func (x *RefillRoom) Reset() {
 	*x = RefillRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14457,7 +14559,7 @@ func (x *RefillRoom) String() string {
 func (*RefillRoom) ProtoMessage() {}
 
 func (x *RefillRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14470,7 +14572,7 @@ func (x *RefillRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRoom.ProtoReflect.Descriptor instead.
 func (*RefillRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RefillRoom) GetNeeded() uint64 {
@@ -14515,7 +14617,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14527,7 +14629,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14540,7 +14642,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -14588,7 +14690,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14600,7 +14702,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14613,7 +14715,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -14643,7 +14745,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14655,7 +14757,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14668,7 +14770,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -14700,7 +14802,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14712,7 +14814,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14725,7 +14827,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
 }
 
 type ScrubRequest struct {
@@ -14736,7 +14838,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14748,7 +14850,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14761,7 +14863,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -14780,7 +14882,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[200]
+	mi := &file_pkg_wire_control_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14792,7 +14894,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[200]
+	mi := &file_pkg_wire_control_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14805,7 +14907,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -14871,7 +14973,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[201]
+	mi := &file_pkg_wire_control_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14883,7 +14985,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[201]
+	mi := &file_pkg_wire_control_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14896,7 +14998,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{201}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -14938,7 +15040,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[202]
+	mi := &file_pkg_wire_control_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14950,7 +15052,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[202]
+	mi := &file_pkg_wire_control_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14963,7 +15065,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{202}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -15000,7 +15102,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[203]
+	mi := &file_pkg_wire_control_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15012,7 +15114,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[203]
+	mi := &file_pkg_wire_control_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15025,7 +15127,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{203}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -15060,7 +15162,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[204]
+	mi := &file_pkg_wire_control_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15072,7 +15174,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[204]
+	mi := &file_pkg_wire_control_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15085,7 +15187,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{204}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -15123,7 +15225,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[205]
+	mi := &file_pkg_wire_control_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15135,7 +15237,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[205]
+	mi := &file_pkg_wire_control_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15148,7 +15250,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{205}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -15201,7 +15303,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[206]
+	mi := &file_pkg_wire_control_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15213,7 +15315,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[206]
+	mi := &file_pkg_wire_control_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15226,7 +15328,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{206}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{207}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -15244,7 +15346,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[207]
+	mi := &file_pkg_wire_control_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15256,7 +15358,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[207]
+	mi := &file_pkg_wire_control_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15269,7 +15371,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{207}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -15919,7 +16021,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tLockLease\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x14\n" +
 	"\x05flock\x18\x02 \x01(\bR\x05flock\x12!\n" +
-	"\x04held\x18\x03 \x03(\v2\r.lcfs.v1.LockR\x04held\"\x9c\x04\n" +
+	"\x04held\x18\x03 \x03(\v2\r.lcfs.v1.LockR\x04held\"\xd9\x04\n" +
 	"\x06Report\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -15937,8 +16039,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05offer\x18\f \x01(\v2\x0e.lcfs.v1.OfferH\x00R\x05offer\x125\n" +
 	"\n" +
 	"reinstated\x18\r \x01(\v2\x13.lcfs.v1.ReinstatedH\x00R\n" +
-	"reinstatedB\x06\n" +
-	"\x04body\"\xbd\x03\n" +
+	"reinstated\x12;\n" +
+	"\fintroduction\x18\x0f \x01(\v2\x15.lcfs.v1.IntroductionH\x00R\fintroductionB\x06\n" +
+	"\x04body\"\xf0\x03\n" +
 	"\x06Attach\x12\x12\n" +
 	"\x04boot\x18\x01 \x01(\x04R\x04boot\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x16\n" +
@@ -15954,7 +16057,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04host\x18\x0f \x01(\tR\x04host\x12\x18\n" +
 	"\aprocess\x18\x10 \x01(\x06R\aprocess\x12\x16\n" +
 	"\x06shards\x18\x11 \x01(\bR\x06shards\x12\x14\n" +
-	"\x05build\x18\x12 \x01(\tR\x05build\x12\x14\n" +
+	"\x05build\x18\x12 \x01(\tR\x05build\x121\n" +
+	"\x14answers_introduction\x18\x13 \x01(\bR\x13answersIntroduction\x12\x14\n" +
 	"\x05group\x18\n" +
 	" \x01(\rR\x05group\"J\n" +
 	"\tInventory\x12)\n" +
@@ -16015,7 +16119,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aDamaged\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x10\n" +
-	"\x03why\x18\x03 \x01(\tR\x03why\"\x8b\x05\n" +
+	"\x03why\x18\x03 \x01(\tR\x03why\"\xc8\x05\n" +
 	"\x05Order\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12 \n" +
@@ -16035,8 +16139,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"quarantine\x12/\n" +
 	"\bdistrust\x18\v \x01(\v2\x11.lcfs.v1.DistrustH\x00R\bdistrust\x12<\n" +
 	"\rget_inventory\x18\x0e \x01(\v2\x15.lcfs.v1.GetInventoryH\x00R\fgetInventory\x122\n" +
-	"\treinstate\x18\x10 \x01(\v2\x12.lcfs.v1.ReinstateH\x00R\treinstateB\x06\n" +
-	"\x04body\"\x85\x01\n" +
+	"\treinstate\x18\x10 \x01(\v2\x12.lcfs.v1.ReinstateH\x00R\treinstate\x12;\n" +
+	"\fintroduction\x18\x13 \x01(\v2\x15.lcfs.v1.IntroductionH\x00R\fintroductionB\x06\n" +
+	"\x04body\"\x0e\n" +
+	"\fIntroduction\"\x85\x01\n" +
 	"\bAttached\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x1d\n" +
 	"\n" +
@@ -16233,13 +16339,17 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05hints\x18\x17 \x03(\tR\x05hints\x12\x18\n" +
 	"\aprocess\x18\x18 \x01(\x06R\aprocess\x12 \n" +
 	"\vincarnation\x18\x19 \x01(\rR\vincarnation\x12\x1a\n" +
-	"\brestored\x18\x1d \x01(\x03R\brestored\"$\n" +
+	"\brestored\x18\x1d \x01(\x03R\brestored\"@\n" +
 	"\x0eLineageRequest\x12\x12\n" +
-	"\x04addr\x18\x01 \x01(\tR\x04addr\"p\n" +
+	"\x04addr\x18\x01 \x01(\tR\x04addr\x12\x1a\n" +
+	"\brestored\x18\x02 \x01(\x03R\brestored\"\xa5\x01\n" +
 	"\fLineageReply\x12\x1a\n" +
 	"\brestored\x18\x01 \x01(\x03R\brestored\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\x03R\tsucceeded\x12&\n" +
-	"\x0fworks_with_addr\x18\x03 \x01(\bR\rworksWithAddr\"\xd4\x01\n" +
+	"\x0fworks_with_addr\x18\x03 \x01(\bR\rworksWithAddr\x12\x14\n" +
+	"\x05works\x18\x04 \x01(\bR\x05works\x12\x1d\n" +
+	"\n" +
+	"has_leader\x18\x05 \x01(\bR\thasLeader\"\xd4\x01\n" +
 	"\x13FindOriginalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\x06R\aprocess\x12\x12\n" +
@@ -16569,7 +16679,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 215)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 216)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -16679,114 +16789,115 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*Erased)(nil),                   // 105: lcfs.v1.Erased
 	(*Damaged)(nil),                  // 106: lcfs.v1.Damaged
 	(*Order)(nil),                    // 107: lcfs.v1.Order
-	(*Attached)(nil),                 // 108: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 109: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 110: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 111: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 112: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 113: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 114: lcfs.v1.Quarantine
-	(*Offer)(nil),                    // 115: lcfs.v1.Offer
-	(*Reinstate)(nil),                // 116: lcfs.v1.Reinstate
-	(*Lack)(nil),                     // 117: lcfs.v1.Lack
-	(*Reinstated)(nil),               // 118: lcfs.v1.Reinstated
-	(*Distrust)(nil),                 // 119: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 120: lcfs.v1.Copy
-	(*ShareNoteRequest)(nil),         // 121: lcfs.v1.ShareNoteRequest
-	(*ShareNoteReply)(nil),           // 122: lcfs.v1.ShareNoteReply
-	(*Note)(nil),                     // 123: lcfs.v1.Note
-	(*ListSnapshotsRequest)(nil),     // 124: lcfs.v1.ListSnapshotsRequest
-	(*RetentionChange)(nil),          // 125: lcfs.v1.RetentionChange
-	(*ListSnapshotsReply)(nil),       // 126: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 127: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 128: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 129: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 130: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 131: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 132: lcfs.v1.ScheduleSnapshotsReply
-	(*RecordOffsiteRequest)(nil),     // 133: lcfs.v1.RecordOffsiteRequest
-	(*OffsiteOutcome)(nil),           // 134: lcfs.v1.OffsiteOutcome
-	(*OffsiteLosses)(nil),            // 135: lcfs.v1.OffsiteLosses
-	(*OffsiteDisk)(nil),              // 136: lcfs.v1.OffsiteDisk
-	(*RecordOffsiteReply)(nil),       // 137: lcfs.v1.RecordOffsiteReply
-	(*UnderstandsRequest)(nil),       // 138: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 139: lcfs.v1.UnderstandsReply
-	(*LineageRequest)(nil),           // 140: lcfs.v1.LineageRequest
-	(*LineageReply)(nil),             // 141: lcfs.v1.LineageReply
-	(*FindOriginalRequest)(nil),      // 142: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 143: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 144: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 145: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 146: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 147: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 148: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 149: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 150: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 151: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 152: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 153: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 154: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 155: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 156: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 157: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 158: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 159: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 160: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 161: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 162: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 163: lcfs.v1.SetVolumeReply
-	(*SuspendVolumeRequest)(nil),     // 164: lcfs.v1.SuspendVolumeRequest
-	(*SuspendVolumeReply)(nil),       // 165: lcfs.v1.SuspendVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 166: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 167: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 168: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 169: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 170: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 171: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 172: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 173: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 174: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 175: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 176: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 177: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 178: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 179: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 180: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 181: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 182: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 183: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 184: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 185: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 186: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 187: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 188: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 189: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 190: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 191: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 192: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 193: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 194: lcfs.v1.LostChunksReply
-	(*RefillRoom)(nil),               // 195: lcfs.v1.RefillRoom
-	(*LostChunk)(nil),                // 196: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 197: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 198: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 199: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 200: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 201: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 202: lcfs.v1.Tally
-	(*Operations)(nil),               // 203: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 204: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 205: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 206: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 207: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 208: lcfs.v1.DashboardReply
-	nil,                              // 209: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 210: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 211: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 212: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 213: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 214: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 215: lcfs.v1.SetReply.ValuesEntry
+	(*Introduction)(nil),             // 108: lcfs.v1.Introduction
+	(*Attached)(nil),                 // 109: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 110: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 111: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 112: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 113: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 114: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 115: lcfs.v1.Quarantine
+	(*Offer)(nil),                    // 116: lcfs.v1.Offer
+	(*Reinstate)(nil),                // 117: lcfs.v1.Reinstate
+	(*Lack)(nil),                     // 118: lcfs.v1.Lack
+	(*Reinstated)(nil),               // 119: lcfs.v1.Reinstated
+	(*Distrust)(nil),                 // 120: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 121: lcfs.v1.Copy
+	(*ShareNoteRequest)(nil),         // 122: lcfs.v1.ShareNoteRequest
+	(*ShareNoteReply)(nil),           // 123: lcfs.v1.ShareNoteReply
+	(*Note)(nil),                     // 124: lcfs.v1.Note
+	(*ListSnapshotsRequest)(nil),     // 125: lcfs.v1.ListSnapshotsRequest
+	(*RetentionChange)(nil),          // 126: lcfs.v1.RetentionChange
+	(*ListSnapshotsReply)(nil),       // 127: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 128: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 129: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 130: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 131: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 132: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 133: lcfs.v1.ScheduleSnapshotsReply
+	(*RecordOffsiteRequest)(nil),     // 134: lcfs.v1.RecordOffsiteRequest
+	(*OffsiteOutcome)(nil),           // 135: lcfs.v1.OffsiteOutcome
+	(*OffsiteLosses)(nil),            // 136: lcfs.v1.OffsiteLosses
+	(*OffsiteDisk)(nil),              // 137: lcfs.v1.OffsiteDisk
+	(*RecordOffsiteReply)(nil),       // 138: lcfs.v1.RecordOffsiteReply
+	(*UnderstandsRequest)(nil),       // 139: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 140: lcfs.v1.UnderstandsReply
+	(*LineageRequest)(nil),           // 141: lcfs.v1.LineageRequest
+	(*LineageReply)(nil),             // 142: lcfs.v1.LineageReply
+	(*FindOriginalRequest)(nil),      // 143: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 144: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 145: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 146: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 147: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 148: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 149: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 150: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 151: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 152: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 153: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 154: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 155: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 156: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 157: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 158: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 159: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 160: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 161: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 162: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 163: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 164: lcfs.v1.SetVolumeReply
+	(*SuspendVolumeRequest)(nil),     // 165: lcfs.v1.SuspendVolumeRequest
+	(*SuspendVolumeReply)(nil),       // 166: lcfs.v1.SuspendVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 167: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 168: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 169: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 170: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 171: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 172: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 173: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 174: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 175: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 176: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 177: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 178: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 179: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 180: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 181: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 182: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 183: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 184: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 185: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 186: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 187: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 188: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 189: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 190: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 191: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 192: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 193: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 194: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 195: lcfs.v1.LostChunksReply
+	(*RefillRoom)(nil),               // 196: lcfs.v1.RefillRoom
+	(*LostChunk)(nil),                // 197: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 198: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 199: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 200: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 201: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 202: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 203: lcfs.v1.Tally
+	(*Operations)(nil),               // 204: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 205: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 206: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 207: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 208: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 209: lcfs.v1.DashboardReply
+	nil,                              // 210: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 211: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 212: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 213: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 214: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 215: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 216: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -16852,7 +16963,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	11,  // 60: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
 	92,  // 61: lcfs.v1.Hello.doubtful_locks:type_name -> lcfs.v1.Lock
 	95,  // 62: lcfs.v1.Welcome.regained:type_name -> lcfs.v1.LockLease
-	202, // 63: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	203, // 63: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	15,  // 64: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	14,  // 65: lcfs.v1.KeepAlive.stopped:type_name -> lcfs.v1.Program
 	19,  // 66: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
@@ -16885,7 +16996,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	56,  // 93: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
 	64,  // 94: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
 	68,  // 95: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	209, // 96: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	210, // 96: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
 	67,  // 97: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
 	69,  // 98: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
 	74,  // 99: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
@@ -16907,158 +17018,160 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	105, // 115: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
 	106, // 116: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
 	99,  // 117: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	115, // 118: lcfs.v1.Report.offer:type_name -> lcfs.v1.Offer
-	118, // 119: lcfs.v1.Report.reinstated:type_name -> lcfs.v1.Reinstated
-	101, // 120: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	86,  // 121: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 122: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	100, // 123: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	26,  // 124: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	102, // 125: lcfs.v1.Usage.warnings:type_name -> lcfs.v1.DiskWarning
-	103, // 126: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 127: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	108, // 128: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	110, // 129: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	112, // 130: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	113, // 131: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	85,  // 132: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	120, // 133: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	114, // 134: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	119, // 135: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	109, // 136: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	116, // 137: lcfs.v1.Order.reinstate:type_name -> lcfs.v1.Reinstate
-	111, // 138: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	117, // 139: lcfs.v1.Reinstate.chunks:type_name -> lcfs.v1.Lack
-	27,  // 140: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	26,  // 141: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	123, // 142: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
-	123, // 143: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
-	125, // 144: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	210, // 145: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
-	79,  // 146: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	211, // 147: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	212, // 148: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	82,  // 149: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	213, // 150: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	134, // 151: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
-	135, // 152: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
-	135, // 153: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
-	136, // 154: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
-	25,  // 155: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	25,  // 156: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	25,  // 157: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	85,  // 158: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	36,  // 159: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	36,  // 160: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	168, // 161: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	173, // 162: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	176, // 163: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	176, // 164: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	214, // 165: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	215, // 166: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	196, // 167: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	195, // 168: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
-	25,  // 169: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	85,  // 170: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	203, // 171: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	206, // 172: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 173: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 174: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 175: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 176: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	96,  // 177: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	156, // 178: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	158, // 179: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	169, // 180: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	169, // 181: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	171, // 182: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	160, // 183: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	162, // 184: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	164, // 185: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
-	166, // 186: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	174, // 187: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	174, // 188: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	174, // 189: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	177, // 190: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	144, // 191: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	146, // 192: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	148, // 193: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	150, // 194: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	152, // 195: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	154, // 196: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	179, // 197: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	181, // 198: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	183, // 199: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	185, // 200: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	187, // 201: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	189, // 202: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	200, // 203: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	193, // 204: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	197, // 205: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	197, // 206: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	191, // 207: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	124, // 208: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	127, // 209: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	129, // 210: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	131, // 211: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	207, // 212: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	133, // 213: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	138, // 214: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	142, // 215: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	140, // 216: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
-	204, // 217: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	121, // 218: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
-	5,   // 219: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 220: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 221: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 222: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	107, // 223: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	157, // 224: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	159, // 225: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	170, // 226: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	170, // 227: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	172, // 228: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	161, // 229: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	163, // 230: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	165, // 231: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
-	167, // 232: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	175, // 233: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	175, // 234: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	175, // 235: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	178, // 236: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	145, // 237: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	147, // 238: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	149, // 239: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	151, // 240: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	153, // 241: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	155, // 242: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	180, // 243: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	182, // 244: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	184, // 245: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	186, // 246: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	188, // 247: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	190, // 248: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	201, // 249: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	194, // 250: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	198, // 251: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	199, // 252: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	192, // 253: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	126, // 254: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	128, // 255: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	130, // 256: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	132, // 257: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	208, // 258: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	137, // 259: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	139, // 260: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	143, // 261: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	141, // 262: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
-	205, // 263: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	122, // 264: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
-	219, // [219:265] is the sub-list for method output_type
-	173, // [173:219] is the sub-list for method input_type
-	173, // [173:173] is the sub-list for extension type_name
-	173, // [173:173] is the sub-list for extension extendee
-	0,   // [0:173] is the sub-list for field type_name
+	116, // 118: lcfs.v1.Report.offer:type_name -> lcfs.v1.Offer
+	119, // 119: lcfs.v1.Report.reinstated:type_name -> lcfs.v1.Reinstated
+	108, // 120: lcfs.v1.Report.introduction:type_name -> lcfs.v1.Introduction
+	101, // 121: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	86,  // 122: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 123: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	100, // 124: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	26,  // 125: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	102, // 126: lcfs.v1.Usage.warnings:type_name -> lcfs.v1.DiskWarning
+	103, // 127: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 128: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	109, // 129: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	111, // 130: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	113, // 131: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	114, // 132: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	85,  // 133: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	121, // 134: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	115, // 135: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	120, // 136: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	110, // 137: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	117, // 138: lcfs.v1.Order.reinstate:type_name -> lcfs.v1.Reinstate
+	108, // 139: lcfs.v1.Order.introduction:type_name -> lcfs.v1.Introduction
+	112, // 140: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	118, // 141: lcfs.v1.Reinstate.chunks:type_name -> lcfs.v1.Lack
+	27,  // 142: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	26,  // 143: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	124, // 144: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
+	124, // 145: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
+	126, // 146: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
+	211, // 147: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	79,  // 148: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	212, // 149: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	213, // 150: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	82,  // 151: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	214, // 152: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	135, // 153: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	136, // 154: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
+	136, // 155: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
+	137, // 156: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
+	25,  // 157: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	25,  // 158: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	25,  // 159: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	85,  // 160: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	36,  // 161: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	36,  // 162: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	169, // 163: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	174, // 164: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	177, // 165: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	177, // 166: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	215, // 167: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	216, // 168: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	197, // 169: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	196, // 170: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
+	25,  // 171: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	85,  // 172: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	204, // 173: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	207, // 174: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 175: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 176: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 177: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 178: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	96,  // 179: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	157, // 180: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	159, // 181: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	170, // 182: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	170, // 183: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	172, // 184: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	161, // 185: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	163, // 186: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	165, // 187: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
+	167, // 188: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	175, // 189: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	175, // 190: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	175, // 191: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	178, // 192: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	145, // 193: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	147, // 194: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	149, // 195: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	151, // 196: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	153, // 197: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	155, // 198: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	180, // 199: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	182, // 200: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	184, // 201: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	186, // 202: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	188, // 203: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	190, // 204: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	201, // 205: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	194, // 206: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	198, // 207: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	198, // 208: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	192, // 209: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	125, // 210: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	128, // 211: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	130, // 212: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	132, // 213: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	208, // 214: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	134, // 215: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	139, // 216: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	143, // 217: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	141, // 218: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
+	205, // 219: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	122, // 220: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
+	5,   // 221: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 222: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 223: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 224: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	107, // 225: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	158, // 226: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	160, // 227: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	171, // 228: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	171, // 229: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	173, // 230: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	162, // 231: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	164, // 232: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	166, // 233: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
+	168, // 234: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	176, // 235: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	176, // 236: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	176, // 237: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	179, // 238: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	146, // 239: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	148, // 240: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	150, // 241: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	152, // 242: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	154, // 243: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	156, // 244: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	181, // 245: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	183, // 246: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	185, // 247: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	187, // 248: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	189, // 249: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	191, // 250: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	202, // 251: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	195, // 252: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	199, // 253: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	200, // 254: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	193, // 255: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	127, // 256: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	129, // 257: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	131, // 258: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	133, // 259: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	209, // 260: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	138, // 261: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	140, // 262: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	144, // 263: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	142, // 264: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
+	206, // 265: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	123, // 266: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
+	221, // [221:267] is the sub-list for method output_type
+	175, // [175:221] is the sub-list for method input_type
+	175, // [175:175] is the sub-list for extension type_name
+	175, // [175:175] is the sub-list for extension extendee
+	0,   // [0:175] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -17153,6 +17266,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_DoubtedChunk)(nil),
 		(*Report_Offer)(nil),
 		(*Report_Reinstated)(nil),
+		(*Report_Introduction)(nil),
 	}
 	file_pkg_wire_control_proto_msgTypes[106].OneofWrappers = []any{
 		(*Order_Attached)(nil),
@@ -17165,22 +17279,23 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_Distrust)(nil),
 		(*Order_GetInventory)(nil),
 		(*Order_Reinstate)(nil),
+		(*Order_Introduction)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[120].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[123].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[121].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[124].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[125].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[126].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[141].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[155].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[161].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[127].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[142].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[156].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[162].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   215,
+			NumMessages:   216,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -63,6 +63,8 @@
 // successor must have every file that was synced a second before the fire. The main site then comes
 // back in one of several ways (sites_return_test.go). Its masters must confirm no write if they can
 // reach the successor, refuse the successor's members if they cannot, and stay stopped for good.
+// Before the fire, some seeds restore a backup beside the working masters, at the standby's address
+// or on a spare machine (sites_mistake_test.go). That master must never take a chunkserver.
 //
 // In backups_test.go, the operator restores several backups in a wrong order, and works with some
 // of them. Each restore must give all files of its backup, with what the quarantines hold.

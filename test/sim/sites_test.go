@@ -31,8 +31,11 @@ func TestSimSites(t *testing.T) {
 				replicas := 2 + rand.New(rand.NewPCG(seed, 0)).IntN(2)
 				c := newClusterWith(t, disk, []string{firstDisk}, seed, 3, 3, replicas, "office", "office", "home")
 				s := newSites(newSimulation(c, seed, 0))
-				if seed%5 == 1 {
+				switch seed % 5 {
+				case 1:
 					s.restoreByMistake()
+				case 2:
+					s.tryBackup()
 				}
 				s.burnMainSite()
 				s.takeOver()
@@ -99,8 +102,8 @@ func (s *sites) callMaster(p *process, call func(context.Context, wire.AdminClie
 	return wire.FromStatus(call(ctx, wire.NewAdminClient(conn)))
 }
 
-// restoreStandby replaces the standby by a restore of its own backup. It returns the old directory.
-func (s *sites) restoreStandby() (old string) {
+// backUpStandby returns a backup of the standby's state.
+func (s *sites) backUpStandby() io.Reader {
 	var backup bytes.Buffer
 	must(s.T, s.callMaster(s.standby, func(ctx context.Context, a wire.AdminClient) error {
 		stream, err := a.Backup(ctx, &wire.BackupRequest{})
@@ -112,31 +115,20 @@ func (s *sites) restoreStandby() (old string) {
 		}
 		return err
 	}))
+	return &backup
+}
+
+// restoreStandby replaces the standby by a restore of its own backup. It returns the old directory.
+func (s *sites) restoreStandby() (old string) {
+	backup := s.backUpStandby()
 	s.standby.kill(true, 0)
 	old = s.standby.dirOnDisk()
 	s.standby.lives++ // an empty directory
-	must(s.T, master.Restore(s.masterConfig(s.standby), s.first.keys, &backup))
+	must(s.T, master.Restore(s.masterConfig(s.standby), s.first.keys, backup))
 	s.standby.start()
 	s.standby.awaitServing()
 	s.addToTrace("%s is restored", s.standby.name)
 	return old
-}
-
-// restoreByMistake restores the standby while the main site works, and takes that back. The
-// restored master must stop no master, although a chunkserver finds only the restored one.
-func (s *sites) restoreByMistake() {
-	s.cutFromMainSite(s.homeServer.ip)
-	old := s.restoreStandby()
-	time.Sleep(meeting)
-	if slices.ContainsFunc(s.oldMasters, (*process).isKeptOut) {
-		s.Fatal("a restored master has stopped masters that work")
-	}
-	s.standby.killAndRevertTo(old, true, 0)
-	s.net.EndCuts()
-	s.standby.start()
-	s.awaitVoters()
-	rollbacks{s.simulation}.awaitEntries(s.standby)
-	s.awaitVerifiedReplicas()
 }
 
 // burnMainSite cuts the power of the main site while three mounts write.

@@ -131,8 +131,8 @@ func (s *Service) FindOriginal(ctx context.Context, q *wire.FindOriginalRequest)
 }
 
 // GetLineage tells a master which restores have led to this one.
-func (s *Service) GetLineage(_ context.Context, q *wire.LineageRequest) (*wire.LineageReply, error) {
-	return s.Self.AnswerLineage(q), nil
+func (s *Service) GetLineage(ctx context.Context, q *wire.LineageRequest) (*wire.LineageReply, error) {
+	return s.Self.AnswerLineage(ctx, q), nil
 }
 
 // Dashboard returns links to this master's dashboard.

@@ -5,6 +5,20 @@
 // compares with the state (compare.go). Then the server gets orders (orders.go) and reports their
 // outcome (report.go). Package replicas decides which orders to give.
 //
+// # Attaching
+//
+// A server is alive only after both sides have accepted each other. The leader checks the server's
+// first message, and introduces itself (introduce.go). The server records the leader in its fence,
+// or answers why it refuses. Only then does the log change. The status names a refusal of either
+// side for as long as the server keeps trying.
+//
+//   - If the stream breaks or a process dies after the introduction, the server attaches again. An
+//     introduction has no log position, so the server claims no succession that the masters have
+//     not recorded.
+//   - A late answer may reach a term that has ended, which can propose nothing.
+//   - A server up to 0.6 gets no introduction, and counts as alive until it ends its stream. A
+//     leader up to 0.6 sends none, and the server judges it by its first order.
+//
 // # Inventories
 //
 // All servers send their inventories to a new leader at once. An inventory consists of sums over

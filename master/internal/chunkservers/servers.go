@@ -57,6 +57,7 @@ type server struct {
 	missed      time.Time // when the server was last away or suspect
 	attaching   bool      // a stream has been admitted, and is not the server's stream yet
 	refused     refusedProcess
+	refusal     refusal
 	Info
 }
 
@@ -75,6 +76,7 @@ type Info struct {
 	Trouble   string       // the error that came with Usage: disks that do not answer
 	Ports     Ports
 	Duplicate *status.Duplicate // nil if the server runs once
+	Refusal   *status.Refusal   // nil unless the server or the leader refuses the other
 }
 
 // New returns a Servers with a record for each chunkserver in the state. None has a stream yet.
@@ -129,7 +131,7 @@ func (all *Servers) ListServers() map[lcfs.ServerID]Info {
 	defer all.mu.Unlock()
 	out := make(map[lcfs.ServerID]Info, len(all.byID))
 	for id, s := range all.byID {
-		s.Here, s.Duplicate = s.stream != nil, all.refusedDuplicate(s)
+		s.Here, s.Duplicate, s.Refusal = s.stream != nil, all.refusedDuplicate(s), all.findRefusal(s)
 		out[id] = s.Info
 	}
 	return out

@@ -23,6 +23,8 @@ func Describe(rows []state.Server, known map[lcfs.ServerID]Info, draining lcfs.S
 		c.PortsJudged, c.Unreached, c.ClosedGossip = info.Ports.Judged, info.Ports.Unreached, info.Ports.ClosedGossip
 		c.Duplicate, c.Version = info.Duplicate, info.Version
 		switch {
+		case info.Refusal != nil && row.State != state.ServerLeft:
+			c.State, c.Refusal = status.Dead, info.Refusal
 		case row.State == state.ServerEnrolled:
 			c.State, c.NeverServed = status.Dead, true
 		case row.State == state.ServerAlive && info.Suspect:

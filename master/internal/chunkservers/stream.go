@@ -59,6 +59,9 @@ func (all *Servers) Serve(stream grpc.BidiStreamingServer[wire.Report, wire.Orde
 		keysDue: make(chan struct{}, 1), orders: map[lcfs.ChunkID]*order{}, offers: newOffers()}
 	applied, err := c.attach(stream.Context(), a)
 	if err != nil {
+		if kind := lcfs.KindOf(err); kind == lcfs.Invalid || kind == lcfs.VersionMismatch {
+			all.NoteRefused(id, err)
+		}
 		return err
 	}
 	defer c.detach()
@@ -124,6 +127,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	}
 	isNews := want != row || s.Suspect
 	s.stream, s.heard, s.Attached, s.hint, s.Suspect = c, all.term.RunningClock(), true, false, false
+	s.refusal = refusal{}
 	s.Shards, s.FirstNew, s.Version = a.Shards, firstNew, version.OfPeer(a.Build)
 	if a.Usage != nil {
 		s.Usage, s.Written = a.Usage, written
@@ -202,11 +206,17 @@ func (c *Stream) detach() {
 	c.all.log.Info("chunkserver's stream ended", "server", c.id)
 }
 
+// signOrder names this leader in an order.
+func (all *Servers) signOrder(o *wire.Order) {
+	o.Term, o.Incarnation = all.term.Number, uint32(all.term.Cluster().Incarnation)
+	proof := all.term.Secrets().LeaderProof(o.Incarnation, o.Term)
+	o.Proof = proof[:]
+}
+
 // push queues a message. It never blocks: a server that does not read loses its stream.
 func (c *Stream) push(o *wire.Order) {
-	o.Term, o.Incarnation = c.all.term.Number, uint32(c.all.term.Cluster().Incarnation)
-	proof := c.all.term.Secrets().LeaderProof(o.Incarnation, o.Term)
-	o.Proof, o.Position = proof[:], c.all.term.Position()
+	c.all.signOrder(o)
+	o.Position = c.all.term.Position()
 	select {
 	case c.toSend <- o:
 	default:

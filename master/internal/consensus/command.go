@@ -5,6 +5,9 @@ import "github.com/hashicorp/raft"
 // AppliedIndex returns the index of the last command that the node has applied, or 0.
 func (n *Node) AppliedIndex() uint64 { return n.applier.applied.Load() }
 
+// LogBounds returns the indexes of the first and the last entry in the log, applied or not.
+func (n *Node) LogBounds() (first, last uint64) { return n.log.Bounds() }
+
 // ReadCommand reads the command at index from the log, or returns nil if that index holds no
 // command. known is false if the log no longer reaches back that far. The bytes are shared with the
 // log and must not be changed.

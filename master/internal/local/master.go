@@ -46,6 +46,7 @@ type Master struct {
 	search     search
 	book       book
 	restoredAt sync.Map // for each master's id: see hasFoundRestored
+	heard      heardPredecessor
 }
 
 // CID returns the cluster's id.

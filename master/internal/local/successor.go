@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"lcfs/internal/wait"
@@ -20,6 +21,9 @@ const lineageTimeout = 3 * time.Second
 // which the chunkservers try all addresses.
 const worksFor = 15 * time.Second
 
+// verifyTimeout limits the wait of a leader for its followers, so that its answer is not lost.
+const verifyTimeout = time.Second
+
 // Successor is a restored master that has replaced this one.
 type Successor struct {
 	ID       lcfs.ServerID
@@ -33,42 +37,99 @@ func (m *Master) Lineage() (l state.Lineage) {
 	return l
 }
 
-// AnswerLineage answers FindSuccessor and FindWorkingPredecessor of another master.
-func (m *Master) AnswerLineage(q *wire.LineageRequest) *wire.LineageReply {
+// AnswerLineage answers FindSuccessor and AskForPredecessor of another master.
+func (m *Master) AnswerLineage(ctx context.Context, q *wire.LineageRequest) *wire.LineageReply {
+	// A master that joins has no state yet, and its leader may be the caller. The lineage is read
+	// second, so that it is not older than that state.
+	mayWork := m.incarnation() != 0 && !m.Predecessor().HasLeader
 	own := m.Lineage()
 	leader, _, _ := m.Node.Leader()
-	works := leader != "" || time.Since(m.LastLed()) < worksFor
-	return &wire.LineageReply{Restored: own.Restored, Succeeded: own.Succeeded,
+	works := mayWork && (leader != "" || time.Since(m.LastLed()) < worksFor)
+	r := &wire.LineageReply{Restored: own.Restored, Succeeded: own.Succeeded,
 		WorksWithAddr: works && slices.Contains(m.OtherMasters(), q.Addr)}
+	if works && own.Restored < q.Restored {
+		r.Works, r.HasLeader = true, m.hasWorkingLeader(ctx)
+	}
+	return r
 }
 
-// askLineage returns nil if no master of 0.6 or later answers at addr.
-func (m *Master) askLineage(ctx context.Context, addr string) (*wire.LineageReply, lcfs.ServerID) {
+// hasWorkingLeader waits for a new sign of the leader. Raft names a dead leader for a moment, and
+// the steps of a restore may just have stopped that leader.
+func (m *Master) hasWorkingLeader(ctx context.Context) bool {
+	leader, leads, _ := m.Node.Leader()
+	if !leads {
+		return leader != "" && m.Node.Hears(ctx, leader)
+	}
+	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+	defer cancel()
+	return m.Node.Verify(ctx) == nil
+}
+
+// askLineage returns nil if no master of 0.6 or later answers at addr. restored is as in the
+// request.
+func (m *Master) askLineage(ctx context.Context, addr string, restored int64) (*wire.LineageReply, lcfs.ServerID) {
 	ctx, cancel := wait.WithTimeout(ctx, lineageTimeout) // unlike callAdmin's limit, it counts no stalls
 	defer cancel()
-	r, id, _ := callAdmin(ctx, m, addr, time.Hour, wire.AdminClient.GetLineage, &wire.LineageRequest{Addr: m.Addr})
+	q := &wire.LineageRequest{Addr: m.Addr, Restored: restored}
+	r, id, _ := callAdmin(ctx, m, addr, time.Hour, wire.AdminClient.GetLineage, q)
 	return r, id
 }
 
-// FindWorkingPredecessor returns the address of an earlier master that still works, and that this
-// restored master would stop with its first chunkserver. It returns "" if none answers.
-func (m *Master) FindWorkingPredecessor(ctx context.Context) string {
+// heardPredecessor is the result of AskForPredecessor.
+type heardPredecessor struct {
+	mu sync.Mutex
+	state.Predecessor
+}
+
+// AskForPredecessor asks whether earlier masters work, if this master awaits its succession.
+// Silence ends a predecessor without a leader, but none that has had one.
+func (m *Master) AskForPredecessor(ctx context.Context) {
 	own := m.Lineage()
-	if m.Private || own.Succeeded == own.Restored {
-		return ""
+	if m.Private || !own.AwaitsSuccession() {
+		return
 	}
-	var addrs []string
+	addrs := slices.Clone(m.Told)
 	for _, row := range m.Servers() {
 		if row.Role == lcfs.RoleMaster && row.Addr != "" && row.Addr != m.Addr {
 			addrs = append(addrs, row.Addr)
 		}
 	}
-	return cmp.Or(callAll(addrs, func(addr string) string {
-		if r, _ := m.askLineage(ctx, addr); r.GetWorksWithAddr() && r.Restored < own.Restored {
-			return addr
+	answers := callAll(addrs, func(addr string) state.Predecessor {
+		r, _ := m.askLineage(ctx, addr, own.Restored)
+		if works := r.GetWorks() || r.GetWorksWithAddr(); !works || r.Restored >= own.Restored {
+			return state.Predecessor{}
 		}
-		return ""
-	})...)
+		return state.Predecessor{Addr: addr, HasLeader: r.HasLeader, SharesAddr: r.WorksWithAddr}
+	})
+	m.heard.mu.Lock()
+	defer m.heard.mu.Unlock()
+	if m.heard.HasLeader {
+		answers = slices.Insert(answers, 0, m.heard.Predecessor)
+	}
+	m.heard.Predecessor = mergePredecessors(answers...)
+}
+
+// Predecessor returns the old master that keeps this one from its succession, or the zero value.
+func (m *Master) Predecessor() (p state.Predecessor) {
+	m.heard.mu.Lock()
+	heard := m.heard.Predecessor
+	m.heard.mu.Unlock()
+	m.State.View(func(v *state.View) {
+		if !m.Private && v.Lineage().AwaitsSuccession() {
+			p = mergePredecessors(v.Predecessor(), heard)
+		}
+	})
+	return p
+}
+
+// mergePredecessors returns the first address, with all that any of the masters has said.
+func mergePredecessors(all ...state.Predecessor) (sum state.Predecessor) {
+	for _, p := range all {
+		sum.Addr = cmp.Or(sum.Addr, p.Addr)
+		sum.HasLeader = sum.HasLeader || p.HasLeader
+		sum.SharesAddr = sum.SharesAddr || p.SharesAddr
+	}
+	return sum
 }
 
 // FindSuccessor asks for a successor at the addresses of the masters, and returns nil if none
@@ -95,7 +156,7 @@ func (m *Master) FindSuccessor(ctx context.Context) *Successor {
 // askForSuccessor asks at the address of one master, where a successor may have any name.
 func (m *Master) askForSuccessor(ctx context.Context, row state.Server) *Successor {
 	addr := m.book.findAddr(row)
-	r, id := m.askLineage(ctx, addr)
+	r, id := m.askLineage(ctx, addr, 0)
 	own := m.Lineage() // without an answer, r has the lineage of a master that was never restored
 	m.restoredAt.Store(row.ID, r.GetRestored() > own.Restored)
 	if !own.IsReplacedBy(r.GetSucceeded()) {

@@ -60,6 +60,11 @@ func (d *diagnosis) describeDeadChunkserver(c *status.Chunkserver) status.Reason
 		r.What += "; files work"
 	}
 	switch {
+	case c.Refusal != nil:
+		r.What, r.Remedy = fmt.Sprintf("%s %s", c.ID, c.Refusal.Why), c.Refusal.Remedy
+		if c.Refusal.NeedsAddr {
+			r.Remedy = "unless these masters are a trial, " + d.adviseLeadersAddr()
+		}
 	case c.NeverServed:
 		r.What = fmt.Sprintf("%s has joined, but never served", c.ID)
 		r.Remedy += adviseDrain(c.ID)
@@ -148,7 +153,7 @@ func (d *diagnosis) countServersOn(host string) (dead, alive int) {
 	}
 	for _, c := range d.Chunkservers {
 		if c.State != status.Left {
-			count(c.Host, c.State == status.Dead && !c.Astray)
+			count(c.Host, c.State == status.Dead && !c.Astray && c.Refusal == nil)
 		}
 	}
 	return dead, alive

@@ -41,6 +41,8 @@ type diagnosis struct {
 	wasFilling  *fillingMemory
 	hasGoneBack bool // the masters have ever been restored, or lost changes
 
+	hasPredecessor bool // see local.Master.Predecessor
+
 	minReplicas    int                // the setting
 	acceptsTwo     bool               // see clustersetting.TwoMasters
 	noOptions      bool               // a master is too old for that setting

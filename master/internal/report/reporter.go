@@ -149,7 +149,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(), firstRoom: r.addFirstRoom(s),
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower,
 		wasFilling: &r.filling, self: r.Self.ID, termAge: now.Sub(r.Term.Began), raised: raised}
-	d.hasGoneBack = r.Term.Cluster().Incarnation > 1
+	d.hasGoneBack, d.hasPredecessor = r.Term.Cluster().Incarnation > 1, r.Self.Predecessor().Addr != ""
 	stored, _ := r.Term.State.Size()
 	d.firstRoom = append(d.firstRoom, checkCeiling(stored, r.Capacity.Ceiling())...)
 	r.Term.View(func(v *state.View) {

@@ -101,9 +101,8 @@ func (d *diagnosis) checkStandbyZones() (out []status.Reason) {
 // describeRestoredMaster makes the reason for a master in whose place a restored one answers.
 func describeRestoredMaster(m *status.Master) status.Reason {
 	return newReason(m.ID, status.AtRisk,
-		fmt.Sprintf("a restored master answers in the place of %s, at %s; it replaces these masters when "+
-			"they stop or lose their line", m.ID, m.Addr),
-		"stop it, and see 'Replace one server' in docs/12-repair.md; if it should take over, stop the other masters")
+		fmt.Sprintf("a restored master answers in the place of %s, at %s", m.ID, m.Addr),
+		"stop it, and see 'The old masters still work' in docs/12-repair.md")
 }
 
 // isAtSecondSite reports whether a master is a standby, or may be one that this leader has never

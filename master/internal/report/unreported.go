@@ -41,13 +41,21 @@ func (d *diagnosis) awaitsFirstChunkserver() bool {
 
 // adviseIfMastersMoved returns the remedy for a chunkserver that runs and does not find the leader.
 func (d *diagnosis) adviseIfMastersMoved() string {
+	if d.hasPredecessor {
+		return "send no chunkserver to this restored master, as it takes none"
+	}
+	return "if the masters have moved, " + d.adviseLeadersAddr()
+}
+
+// adviseLeadersAddr says how a chunkserver gets the leader's address.
+func (d *diagnosis) adviseLeadersAddr() string {
 	addr := "HOST:PORT"
 	for _, m := range d.Masters {
 		if m.Leader {
 			addr = m.Addr
 		}
 	}
-	return fmt.Sprintf(`if the masters have moved, put 'lcfs-chunkserver.master = "%s"' at the top of `+
+	return fmt.Sprintf(`put 'lcfs-chunkserver.master = "%s"' at the top of `+
 		"/etc/lcfs/lcfs.toml on the chunkserver's machine, "+
 		"restart the chunkserver, and delete the line once it is alive", addr)
 }

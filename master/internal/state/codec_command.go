@@ -120,6 +120,16 @@ func EntryTime(b []byte) int64 {
 	return int64(be.Uint64(b[1:]))
 }
 
+// IsCommit reports whether a log entry has a commit of a mount.
+func IsCommit(b []byte) bool {
+	var e entry
+	if decodeRecord(b, &e) != nil {
+		return false
+	}
+	k, ok := e.Cmd.(*SessionCommand)
+	return ok && k.Body != nil && k.Body.kind() == kindCommit
+}
+
 // parseEntry parses a log entry. Byte strings in the result share b's memory. A malformed Commit is
 // no error here: it came from a mount, and Apply refuses it.
 func parseEntry(b []byte) (e entry, err error) {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"strconv"
 	"time"
 )
@@ -19,6 +20,9 @@ func (v *View) Lineage() (l Lineage) {
 	return l
 }
 
+// AwaitsSuccession reports whether the state is restored, and has had no chunkserver since.
+func (l Lineage) AwaitsSuccession() bool { return l.Succeeded != l.Restored }
+
 // IsReplacedBy reports whether masters with this value of Succeeded are successors of l's.
 func (l Lineage) IsReplacedBy(succeeded int64) bool { return succeeded > l.Restored }
 
@@ -31,4 +35,27 @@ func (l Lineage) RecordRestore(now time.Time) Command {
 // RecordSuccession returns the command that makes the last restore count. It needs WithSnapshots.
 func (l Lineage) RecordSuccession() Command {
 	return &SetOption{Name: succeededOption, Value: strconv.FormatInt(l.Restored, 10)}
+}
+
+// Predecessor is an old master that works beside a restored one. The zero value means none.
+type Predecessor struct {
+	Addr       string
+	HasLeader  bool // otherwise the old masters may be in an election
+	SharesAddr bool // the restored master has the address of one of the old masters
+}
+
+// Predecessor returns the record of RecordPredecessor. A later restore makes that record void.
+func (v *View) Predecessor() Predecessor {
+	p, restored := Predecessor{HasLeader: true}, int64(0)
+	_, err := fmt.Sscan(v.Option(predecessorOption), &restored, &p.SharesAddr, &p.Addr)
+	if err != nil || restored != v.Lineage().Restored {
+		return Predecessor{}
+	}
+	return p
+}
+
+// RecordPredecessor returns the command that records a predecessor with a leader. It needs
+// WithSnapshots.
+func (l Lineage) RecordPredecessor(p Predecessor) Command {
+	return &SetOption{Name: predecessorOption, Value: fmt.Sprintf("%d %t %s", l.Restored, p.SharesAddr, p.Addr)}
 }

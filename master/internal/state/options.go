@@ -25,9 +25,10 @@ var (
 	RotPrefix         = offsitePrefix + "rot/"         // a removed address: its report.DiskRecords with rot
 	OwnCopiesUntil    = offsitePrefix + "until"        // no prefix; see report.FindOwnCopiesUntil
 	offsitePrefix     = defineRecord("offsite/")
-	restoredOption    = defineRecord("lineage/restored")  // no prefix; see Lineage
-	succeededOption   = defineRecord("lineage/succeeded") // likewise
-	hostPrefix        = defineRecord("host ")             // a server: the name of its machine
+	restoredOption    = defineRecord("lineage/restored")    // no prefix; see Lineage
+	succeededOption   = defineRecord("lineage/succeeded")   // likewise
+	predecessorOption = defineRecord("lineage/predecessor") // likewise
+	hostPrefix        = defineRecord("host ")               // a server: the name of its machine
 )
 
 // recordPrefixes has all those prefixes. MoveToCluster deletes the records, and keeps the settings.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -21,6 +22,8 @@ const (
 	lockFile = "lock"
 	// markFile replaces idFile until the directory is empty. No server starts without its idFile.
 	markFile = "erasing"
+	// replacedFile names the successor of a master, and in a second line the changes that it lacks.
+	replacedFile = "replaced"
 )
 
 // serverFiles matches the paths that a server makes in its directory.
@@ -105,6 +108,24 @@ func (d *ServerDir) readOwner() error {
 	d.Role, _ = lcfs.ParseRole(parts[2]) // idLine admits only roles
 	d.Cluster, err = lcfs.ParseClusterID(parts[1])
 	return err
+}
+
+// ReadLateChanges returns the words of a replaced master on the changes that it has confirmed since
+// the restore: a sentence without its subject. It returns "" if there are none, or none to save.
+func (d *ServerDir) ReadLateChanges() (string, error) {
+	if d.Role != lcfs.RoleMaster || d.Marked {
+		return "", nil
+	}
+	f, err := d.root.Open(replacedFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, 1024))
+	_, changes, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
+	return changes, err
 }
 
 // Lock refuses a directory in which a server runs, and keeps servers out until Close.

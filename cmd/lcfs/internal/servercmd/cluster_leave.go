@@ -56,7 +56,8 @@ func clusterLeaveCommand(newRoot func() *cobra.Command) *cobra.Command {
 		Use: "leave", Short: "Delete the cluster's data from this machine, so that it can start over",
 		Long: `Stops this machine's master and chunkserver, and deletes their data and your disk cache. Afterwards the machine can join
 or create a cluster. Unmount first, and take the machine out with 'lcfs cluster remove NAME' on a master: the command
-refuses unless the masters say that the machine is out.
+refuses unless the masters say that the machine is out. It also refuses if a restore has replaced this machine's master,
+and that master has confirmed changes since.
 
 The volume's key is moved aside, never deleted. A local volume stays, and so does each file that no server has made. If
 the command is interrupted, run it again.
@@ -130,9 +131,9 @@ func (d *departure) leaveCluster(ctx context.Context) error {
 			dir.Close()
 		}
 	}()
-	for _, step := range []func(context.Context) error{d.findServers, d.findKeys, d.refuseMembers, d.refuseMounts,
-		d.confirmPlan, d.stopServers, d.clearCache, d.moveKeys, d.eraseDirs, d.endOffsiteSchedules,
-		d.endNotify, d.resetSettings} {
+	for _, step := range []func(context.Context) error{d.findServers, d.findKeys, d.refuseLateChanges,
+		d.refuseMembers, d.refuseMounts, d.confirmPlan, d.stopServers, d.clearCache, d.moveKeys, d.eraseDirs,
+		d.endOffsiteSchedules, d.endNotify, d.resetSettings} {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

@@ -115,6 +115,24 @@ func isKeyOfLocalVolume(dir string) bool {
 	})
 }
 
+// refuseLateChanges refuses a replaced master that has confirmed changes since the restore.
+func (d *departure) refuseLateChanges(context.Context) error {
+	for _, dir := range d.dirs {
+		changes, err := dir.ReadLateChanges()
+		if err != nil {
+			changes = "may have changes that a successor lacks (" + cli.Reason(err) + ")"
+		}
+		if changes == "" {
+			continue
+		}
+		if err := d.refuseUnlessForced(dir.Server+" "+changes, "first copy them out: see 'Save its last changes' in "+
+			"docs/reference/second-site.md; afterwards, or to lose them, add --force"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // standing is a master's word on a server. A later value overrules an earlier one.
 type standing int
 

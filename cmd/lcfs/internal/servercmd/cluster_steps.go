@@ -1,6 +1,7 @@
 package servercmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -98,7 +99,7 @@ func (p *machinePlan) enrolAndStart(ctx context.Context, t pki.Token, roles ...l
 			}
 		}
 		if err == nil && role == lcfs.RoleChunkserver && p.roles[role] {
-			err = p.setUpDisks(t.Masters)
+			err = cmp.Or(p.setUpMasters(t.Masters), p.setUpDisks(t.Masters))
 		}
 		if err != nil {
 			return cli.Fail("join as a "+role.String(), err, "")
@@ -110,6 +111,16 @@ func (p *machinePlan) enrolAndStart(ctx context.Context, t pki.Token, roles ...l
 		}
 	}
 	return cli.Fail("remove "+seatPath(), cli.WithoutPath(os.Remove(seatPath())), "")
+}
+
+// setUpMasters gives the chunkserver the token's masters. Old disks know only former addresses, and
+// a chunkserver follows a restored master at no other.
+func (p *machinePlan) setUpMasters(masters []string) error {
+	isChanged, err := chunkserver.AddMasters(p.chunks.Disks, masters)
+	if isChanged {
+		p.addSetting(lcfs.RoleChunkserver, "disk", p.chunks.Disks) // restarts the service
+	}
+	return err
 }
 
 // setUpDisks gives the chunkserver the disks that it does not have yet.

@@ -2,7 +2,9 @@ package servercmd
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -66,4 +68,25 @@ func TestAwaitServersWithNewClient(t *testing.T) {
 	must(err)
 	_, err = p.awaitServers(ctx, token)
 	must(err)
+}
+
+// A chunkserver with old disks gets the token's masters, and restarts only if they are new to it.
+func TestJoinAddsMasters(t *testing.T) {
+	ca, err := pki.NewCA(lcfs.NewClusterID())
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &machinePlan{chunks: chunkserver.Default()}
+	p.chunks.Disks = []string{t.TempDir()}
+	identity, err := ca.NewIdentity(lcfs.RoleChunkserver, "chunkserver-1", time.Now())
+	if err == nil {
+		err = chunkserver.Setup(p.chunks, identity, []string{"old:9400"})
+	}
+	for range 2 {
+		err = errors.Join(err, p.setUpMasters([]string{"new:9400"}))
+	}
+	known, _ := chunkserver.KnownMasters(p.chunks.Disks[0])
+	if err != nil || !slices.Equal(known, []string{"new:9400", "old:9400"}) || len(p.settings) != 1 {
+		t.Errorf("the disk names %q, with the settings %v: %v", known, p.settings, err)
+	}
 }

@@ -28,6 +28,8 @@ const afterRestore = `The cluster is restored. Start its master:
 If no old master had this machine's address, run this on each machine with a chunkserver:
   sed -i '1i lcfs-chunkserver.master = "THIS-MACHINE"' /etc/lcfs/lcfs.toml && systemctl restart lcfs-chunkserver
 Delete that line once the chunkserver is alive. Then mount again, with --master THIS-MACHINE.
+For a trial of the backup, leave the chunkservers alone. If this master finds that the old masters work, it takes no
+chunkserver, even after they have stopped: stop them first.
 `
 
 // restoreOptions holds the flags of 'lcfs restore'.
@@ -87,7 +89,8 @@ If the restored master starts at the address of an old master,
 chunkservers and mounts reconnect by themselves. Otherwise start them again with its address as --master.
 Files are as they were at the time of the backup. Chunkservers move later data into quarantine on their disks, and do
 not delete it. An old master stops for good only once it reaches the restored one, and that has a chunkserver.
-Until then, both may accept writes.`,
+Until then, both may accept writes. A restored master that has found the old masters at work takes no chunkserver,
+until you restore again.`,
 		Example: `  lcfs restore s3://s3.example.com/bucket/team --key lcfs-recovery.txt --from yesterday
   lcfs restore /media/usb --key lcfs-recovery.txt
   lcfs restore lcfs.backup --data-dir /var/lib/lcfs/master`,
