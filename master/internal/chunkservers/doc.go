@@ -9,8 +9,9 @@
 //
 // A server is alive only after both sides have accepted each other. The leader checks the server's
 // first message, and introduces itself (introduce.go). The server records the leader in its fence,
-// or answers why it refuses. Only then does the log change. The status names a refusal of either
-// side for as long as the server keeps trying.
+// or answers why it refuses. Only then does the log record a succession, or the server as alive. A
+// new incarnation and a readmission come first. The status names a refusal of either side for as
+// long as the server keeps trying.
 //
 //   - If the stream breaks or a process dies after the introduction, the server attaches again. An
 //     introduction has no log position, so the server claims no succession that the masters have
