@@ -130,7 +130,8 @@ func (s *Store) findFitting(l *Lack) (found []*looseReplica) {
 // rank is higher for a replica that gives more of the chunk.
 func (c *looseReplica) rank(l *Lack) (n int) {
 	for _, isGood := range []bool{c.damage == "", !c.IsShard(), c.state == Good, c.root == l.Root} {
-		if n *= 2; isGood {
+		n *= 2
+		if isGood {
 			n++
 		}
 	}
