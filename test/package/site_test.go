@@ -25,22 +25,28 @@ func (p *typist) followSitePage(heading string) {
 	}
 }
 
-// TestSecondSite types all commands of docs/reference/second-site.md. The main site loses its line,
-// writes one more file, and then loses its power.
-func TestSecondSite(t *testing.T) {
+const isReady = "lcfs status >said && grep 'zone home: has all chunks; its master is 0.. s behind' said && " +
+	"grep 'zone office: has all chunks; its master leads' said"
+
+// setUpSites makes a cluster with a standby on b, and with one file.
+func setUpSites(t *testing.T) (p *typist, a1, a2, b *machine.Machine) {
 	all := freshMachines(t, "a1", "a2", "b")
-	a1, a2, b := all[0], all[1], all[2]
+	a1, a2, b = all[0], all[1], all[2]
 	a1.ExpectsLoss, b.ExpectsLoss = true, true
-	p := &typist{t: t, machines: map[string]*machine.Machine{"a1": a1, "a2": a2, "b": b}}
+	p = &typist{t: t, machines: map[string]*machine.Machine{"a1": a1, "a2": a2, "b": b}}
 	p.followSitePage("Set up a standby")
 	b.WriteFile(t, "/root/lcfs-recovery.txt", []byte(a1.Run(t, "cat lcfs-recovery.txt")))
 	a1.Run(t, "lcfs mount /mnt/team; seq 500000 >/mnt/team/early; sync /mnt/team/early")
 	p.typeCommand("a1", "", "lcfs key invite")
 	p.typeCommand("b", "", "sudo lcfs mount --join - /mnt/team")
-	const isReady = "lcfs status >said && grep 'zone home: has all chunks; its master is 0.. s behind' said && " +
-		"grep 'zone office: has all chunks; its master leads' said"
 	a1.Run(t, retryScript(isReady))
+	return p, a1, a2, b
+}
 
+// TestSecondSite types all commands of docs/reference/second-site.md. The main site loses its line,
+// writes one more file, and then loses its power.
+func TestSecondSite(t *testing.T) {
+	p, a1, a2, b := setUpSites(t)
 	plugIn := b.CutNetwork(t)
 	a1.Run(t, "seq 600000 >/mnt/team/late; sync /mnt/team/late; "+
 		retryScript("lcfs status | grep 'zone home has a standby, but lacks'"))
@@ -51,7 +57,7 @@ func TestSecondSite(t *testing.T) {
 	b.Run(t, "cd /mnt/team; seq 500000 | cmp - early; seq 700000 >after; sync after")
 
 	awaitStop := func() {
-		for _, m := range all[:2] {
+		for _, m := range []*machine.Machine{a1, a2} {
 			m.Run(t, retryScript("lcfs status | grep 'UNAVAILABLE.*replaced by master-3'"))
 		}
 	}
@@ -70,4 +76,33 @@ func TestSecondSite(t *testing.T) {
 	p.followSitePage("The way back")
 	b.Run(t, retryScript(isReady)+"lcfs verify /mnt/team")
 	wantServers(t, b, "HEALTHY master-3 master-4 master-5 chunkserver-3 chunkserver-4 chunkserver-5")
+}
+
+// TestPowerReturnsBeforeLink: the main site confirms a file after the failover. Its machines keep
+// that file until the operator insists, and the page's steps save it.
+func TestPowerReturnsBeforeLink(t *testing.T) {
+	p, a1, a2, b := setUpSites(t)
+	a1.CutPower(t)
+	a2.CutPower(t)
+	p.followSitePage("Take over")
+	plugIn := b.CutNetwork(t)
+	a1.PowerOn(t)
+	a2.PowerOn(t)
+	a1.Run(t, "lcfs mount --wait 2m /mnt/team; seq 600000 >/mnt/team/late; lcfs umount /mnt/team")
+	const changes = "of files since the restore, from 2"
+	awaitRefusals := func() {
+		for _, m := range []*machine.Machine{a1, a2} {
+			m.Run(t, retryScript("lcfs status | grep 'UNAVAILABLE.*"+changes+"'"))
+			failsWith(t, m, "lcfs cluster leave --yes", changes, "'Save its last changes'", "--force")
+		}
+	}
+	plugIn()
+	awaitRefusals()
+
+	plugIn = b.CutNetwork(t)
+	p.followSitePage("Save its last changes")
+	a1.Run(t, "tar -xOf changes.tar ./late | cmp - <(seq 600000)")
+	plugIn()
+	awaitRefusals()
+	succeedsWith(t, a1, "lcfs cluster leave --force --yes", changes, "has left the cluster")
 }
