@@ -107,7 +107,7 @@ func (c *Conn) Resume() {
 
 // Fence ends the session at the masters: unanswered and later commands fail with Kind Fenced, until
 // Renew. Held commands have failed when Fence returns, as a real session fails them before the
-// mount resets its cache.
+// mount resets its cache. Reads fail, too, as a real session answers none before that reset.
 func (c *Conn) Fence() {
 	c.mu.Lock()
 	c.fence = true
@@ -132,6 +132,12 @@ func (c *Conn) yieldRandomly() {
 
 // Get reads rows of one moment.
 func (c *Conn) Get(_ context.Context, g *wire.Get) (*wire.Rows, error) {
+	c.mu.Lock()
+	isFenced := c.fence
+	c.mu.Unlock()
+	if isFenced {
+		return nil, lcfs.E("read rows", lcfs.Fenced, nil)
+	}
 	c.yieldRandomly()
 	rows := c.m.answerGet(c, g)
 	if c.m.Answer != nil {
