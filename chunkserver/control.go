@@ -202,7 +202,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 func (c *controlStream) awaitAttached(master *client.Visit, hello *wire.Attach) (*wire.Order, error) {
 	first, err := c.stream.Recv()
 	if first.GetIntroduction() != nil {
-		if err := c.answerIntroduction(c.acceptLeader(master.Addr, hello, first)); err != nil {
+		if err := c.answerIntroduction(c.checkLeader(master.Addr, hello, first)); err != nil {
 			return nil, err
 		}
 		first, err = c.stream.Recv()
@@ -236,12 +236,25 @@ func (c *controlStream) answerIntroduction(refusal error) error {
 	return refusal
 }
 
-// acceptLeader decides by a master's first order whether to obey it. Kind Fenced.
-func (c *controlStream) acceptLeader(addr string, hello *wire.Attach, first *wire.Order) error {
+// checkLeader decides by a master's first order whether to obey it. It records nothing: a restored
+// master may still give way to the old ones, which must then find this server as it was. Kind Fenced.
+func (c *controlStream) checkLeader(addr string, hello *wire.Attach, first *wire.Order) error {
 	// Restored masters on this machine may be a trial. To obey them would shut out the real ones.
 	if c.isGuess && first.Incarnation != hello.Incarnation {
 		return lcfs.Errorf("attach", lcfs.Fenced, "the master is restored from a backup, and has a new address").
 			WithRemedy("to follow it, give --master %s", addr)
+	}
+	by, err := identifyLeader(first)
+	if err != nil {
+		return err
+	}
+	return by.CheckAfter(c.s.store.NewestLeader())
+}
+
+// acceptLeader is checkLeader for the order Attached, and records the leader.
+func (c *controlStream) acceptLeader(addr string, hello *wire.Attach, first *wire.Order) error {
+	if err := c.checkLeader(addr, hello, first); err != nil {
+		return err
 	}
 	if err := c.refusePastLeader(first); err != nil {
 		return err
@@ -346,12 +359,10 @@ func (c *controlStream) queueReport(ctx context.Context, r *wire.Report) {
 
 // refusePastLeader refuses the order of a past leader. Kind Fenced.
 func (c *controlStream) refusePastLeader(o *wire.Order) error {
-	if o.Group != 0 { // each group of masters counts its own terms
-		return lcfs.Errorf("obey", lcfs.VersionMismatch, "an order of the masters' group %d, this lcfs knows one group",
-			o.Group)
+	by, err := identifyLeader(o)
+	if err != nil {
+		return err
 	}
-	by := store.Leader{Incarnation: o.Incarnation, Term: o.Term}
-	copy(by.Proof[:], o.Proof)
 	if err := c.s.store.AcceptLeader(by); err != nil || o.Position == nil {
 		return err
 	}
@@ -360,6 +371,17 @@ func (c *controlStream) refusePastLeader(o *wire.Order) error {
 		c.s.store.Position.Set(b)
 	}
 	return err
+}
+
+// identifyLeader returns the leader that has given an order.
+func identifyLeader(o *wire.Order) (by store.Leader, err error) {
+	if o.Group != 0 { // each group of masters counts its own terms
+		return by, lcfs.Errorf("obey", lcfs.VersionMismatch,
+			"an order of the masters' group %d, this lcfs knows one group", o.Group)
+	}
+	by = store.Leader{Incarnation: o.Incarnation, Term: o.Term}
+	copy(by.Proof[:], o.Proof)
+	return by, nil
 }
 
 // dispatchOrder carries out quick orders at once, and queues the rest. An order of a past leader

@@ -113,6 +113,37 @@ func (s *fakeStream) runOrder(t *testing.T, o *wire.Order) *wire.Report {
 	return r
 }
 
+// TestIntroductionIsNotRecorded: a restored master introduces itself, and then gives way. The old
+// masters must not hear of its incarnation, or they would end all sessions.
+func TestIntroductionIsNotRecorded(t *testing.T) { memnet.Run(t, testIntroductionIsNotRecorded) }
+
+func testIntroductionIsNotRecorded(t *testing.T) {
+	ca, err := pki.NewCA(lcfs.NewClusterID())
+	check(t, err)
+	m, addr := startMaster(t, ca)
+	id, err := ca.NewIdentity(lcfs.RoleChunkserver, "cs-1", time.Now())
+	check(t, err)
+	cfg := newConfig(t)
+	check(t, Setup(cfg, id, []string{addr}))
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- Run(ctx, cfg, nil) }()
+	defer func() { cancel(); <-ended }()
+
+	restored := m.awaitStream(t)
+	before := restored.nextReport(t).GetAttach()
+	check(t, restored.Send(&wire.Order{Term: 9, Incarnation: 2,
+		Body: &wire.Order_Introduction{Introduction: &wire.Introduction{}}}))
+	if r := restored.nextReport(t); r.GetIntroduction() == nil || r.Kind != 0 {
+		t.Fatalf("the server answers %v", r)
+	}
+	close(restored.end)
+	after := m.awaitStream(t).nextReport(t).GetAttach()
+	if after.Incarnation != before.Incarnation || after.Term != before.Term {
+		t.Errorf("the server claims incarnation %d and term %d", after.Incarnation, after.Term)
+	}
+}
+
 // A chunkserver attaches, gets the keys, obeys, follows a new leader and no old one, and tells
 // after a restart what it has.
 func TestControl(t *testing.T) { memnet.Run(t, testControl) }

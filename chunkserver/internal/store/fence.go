@@ -118,15 +118,21 @@ func (s *Store) Boot() uint64 { return s.fence.boot }
 func (s *Store) AcceptLeader(l Leader) error {
 	s.fence.mu.Lock()
 	defer s.fence.mu.Unlock()
-	switch newest := s.fence.newest; {
+	if err := l.CheckAfter(s.fence.newest); err != nil || l == s.fence.newest {
+		return err
+	}
+	return s.saveFence(l)
+}
+
+// CheckAfter returns the error of AcceptLeader for a store whose newest leader is newest.
+func (l Leader) CheckAfter(newest Leader) error {
+	switch {
 	case l.Incarnation > math.MaxUint16:
 		return lcfs.Errorf("obey", lcfs.Invalid, "there is no incarnation %d", l.Incarnation)
 	case l.isBefore(newest):
 		return lcfs.Errorf("obey", lcfs.Fenced, "order of term %d, the newest is %d", l.Term, newest.Term)
-	case l == newest:
-		return nil
 	}
-	return s.saveFence(l)
+	return nil
 }
 
 // NewestLeader returns the newest leader that AcceptLeader has accepted.

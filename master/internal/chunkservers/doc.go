@@ -8,14 +8,14 @@
 // # Attaching
 //
 // A server is alive only after both sides have accepted each other. The leader checks the server's
-// first message, and introduces itself (introduce.go). The server records the leader in its fence,
-// or answers why it refuses. Only then does the log record a succession, or the server as alive. A
-// new incarnation and a readmission come first. The status names a refusal of either side for as
-// long as the server keeps trying.
+// first message, and introduces itself (introduce.go). The server agrees, or answers why it refuses.
+// Only then does the log record a succession, or the server as alive. A new incarnation and a
+// readmission come first. The status names a refusal of either side for as long as the server keeps
+// trying.
 //
-//   - If the stream breaks or a process dies after the introduction, the server attaches again. An
-//     introduction has no log position, so the server claims no succession that the masters have
-//     not recorded.
+//   - If the stream breaks or a process dies after the introduction, the server attaches again. It
+//     records the leader only at the order Attached. So it claims no incarnation and no succession
+//     of restored masters that have given way to the old ones.
 //   - A late answer may reach a term that has ended, which can propose nothing.
 //   - A server up to 0.6 gets no introduction, and counts as alive until it ends its stream. A
 //     leader up to 0.6 sends none, and the server judges it by its first order.
