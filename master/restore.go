@@ -33,6 +33,7 @@ func Restore(c Config, owner *keys.Identity, backup io.Reader) error {
 			return err
 		}
 		m.View(r.reportLastRecord)
+		r.backupIndex = m.AppliedIndex()
 		if _, err := r.beginIncarnation(m, owner); err != nil {
 			return err
 		}
@@ -48,6 +49,8 @@ type restoration struct {
 	fill     func(*state.Machine) error
 	prepared func() error // called before the last step; may be nil
 	term     uint64       // set by beginIncarnation
+
+	backupIndex uint64 // the last entry of the old masters' log that the state has; 0: unknown
 }
 
 const restoring = "restore master"
@@ -177,15 +180,22 @@ func (r *restoration) replaceMasters(m *state.Machine) error {
 			r.ID = lcfs.ServerID(access.FreeName(v, lcfs.RoleMaster))
 		}
 	})
+	commands := []state.Command{lineage.RecordRestore(time.Now())}
+	if r.backupIndex != 0 {
+		commands = append(commands, lineage.RecordBackup(r.backupIndex))
+	}
 	for _, s := range servers {
 		if s.Role == lcfs.RoleMaster && s.ID != r.ID && s.State != state.ServerLeft {
 			s.State = state.ServerLeft
-			if err := applyWithoutLog(m, &state.PutServer{Server: s}); err != nil {
-				return err
-			}
+			commands = append(commands, &state.PutServer{Server: s}, state.RecordReplaced(s.ID))
 		}
 	}
-	return applyWithoutLog(m, lineage.RecordRestore(time.Now()))
+	for _, cmd := range commands {
+		if err := applyWithoutLog(m, cmd); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // applyWithoutLog applies a command that every sound state accepts.

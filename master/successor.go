@@ -37,8 +37,9 @@ import (
 //     refusal. At the address of an old master it also refuses mounts, which come there unasked.
 //     successor_members.go has both refusals.
 //
-// A replaced master counts the commits that its log has from after the restore, and names them in
-// its status and in its mark, where 'lcfs cluster leave' finds them (successor_changes.go).
+// A replaced master counts the commits that its log has beyond the backup, and names them in its
+// status and in its mark, where 'lcfs cluster leave' finds them (successor_changes.go). If there is
+// no mark, that command asks the successor whether a restore has taken the master out.
 //
 // The failures:
 //
@@ -69,8 +70,9 @@ type successorCheck struct {
 // replacement is the content of the file datadir.ReplacedFile, which has a line for each text.
 type replacement struct {
 	successor string
-	changes   string // those since the restore; "" if there are none, or if 0.6 has made the file
-	restored  int64  // Unix nanoseconds; not in the file
+	changes   string // those that it lacks; "" if there are none, or if 0.6 has made the file
+
+	backupIndex uint64 // see local.Successor; not in the file
 }
 
 // readMark reports whether an earlier run has found a successor.
@@ -121,7 +123,7 @@ func (s *successorCheck) stopIfReplaced(ctx context.Context) {
 	if next == nil {
 		return
 	}
-	r := &replacement{restored: next.Restored, changes: lateChanges{isIncomplete: true}.describe(),
+	r := &replacement{backupIndex: next.BackupIndex, changes: lateChanges{isIncomplete: true}.describe(),
 		successor: fmt.Sprintf("%s at %s, which was restored on %s", next.ID, next.Addr, formatTime(next.Restored))}
 	isFirst := s.found.CompareAndSwap(nil, r)
 	s.end()
@@ -133,7 +135,7 @@ func (s *successorCheck) stopIfReplaced(ctx context.Context) {
 // recordLateChanges completes the mark. Call it when the master confirms no more changes.
 func (s *successorCheck) recordLateChanges() {
 	r := *s.found.Load()
-	r.changes = countLateChanges(s.m.self.Node, r.restored).describe()
+	r.changes = countLateChanges(s.m.self.Node, r.backupIndex).describe()
 	s.found.Store(&r)
 	s.writeMark(&r)
 }

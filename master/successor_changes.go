@@ -8,27 +8,27 @@ import (
 	"lcfs/master/internal/state"
 )
 
-// lateChanges are the commits that replaced masters have confirmed since the restore.
+// lateChanges are the commits of replaced masters that the backup of their successor lacks.
 type lateChanges struct {
 	count        int
 	first, last  int64 // Unix nanoseconds
-	isIncomplete bool  // the log does not reach back to the restore
+	isIncomplete bool  // the log does not reach back to the backup, or its index is unknown
 }
 
-// countLateChanges reads the whole log, as the clock of one leader may have been behind. It also
-// counts entries that are not applied: after a restart, a master does not know how many of them
-// the leader has confirmed. So the count may be too high, by the commits that were refused or
-// under way.
-func countLateChanges(node *consensus.Node, restored int64) (c lateChanges) {
+// countLateChanges also counts entries that are not applied: after a restart, a master does not know
+// how many of them the leader has confirmed. So the count may be too high, by the commits that were
+// refused or under way.
+func countLateChanges(node *consensus.Node, backupIndex uint64) (c lateChanges) {
+	if backupIndex == 0 {
+		return lateChanges{isIncomplete: true}
+	}
+	_, isKnown := node.ReadCommand(backupIndex + 1)
+	c.isIncomplete = !isKnown
 	first, last := node.LogBounds()
-	c.isIncomplete = first != 1
-	for index := first; index <= last; index++ {
+	for index := max(first, backupIndex+1); index <= last; index++ {
 		command, _ := node.ReadCommand(index)
 		switch at := state.EntryTime(command); {
-		case command == nil:
-		case at < restored:
-			c.isIncomplete = false
-		case !state.IsCommit(command):
+		case command == nil || !state.IsCommit(command):
 		case c.count == 0:
 			c.count, c.first, c.last = 1, at, at
 		default:
@@ -44,12 +44,12 @@ func (c lateChanges) describe() string {
 	count := units.Count(c.count, "change")
 	switch {
 	case c.count == 0 && c.isIncomplete:
-		return "may have confirmed changes of files since the restore, which its successor lacks"
+		return "may have confirmed changes of files that its successor lacks"
 	case c.count == 0:
 		return ""
 	case c.isIncomplete:
 		count = "at least " + count
 	}
-	return fmt.Sprintf("has confirmed %s of files since the restore, from %s to %s, which its successor lacks",
+	return fmt.Sprintf("has confirmed %s of files that its successor lacks, from %s to %s",
 		count, formatTime(c.first), formatTime(c.last))
 }

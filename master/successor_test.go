@@ -209,41 +209,48 @@ func testRestoreBesideLeaderlessMaster(t *testing.T) {
 	mustRestore(t, tryToAttach(t, next, "cs-2"))
 }
 
-// TestReplacedMasterNamesChanges: the old masters commit before the restore, and then some times
-// while their successor is down. They restart before they hear of it.
+// TestReplacedMasterNamesChanges: the old masters commit before the backup, and then some times
+// before the restore and while their successor is down. They restart before they hear of it.
 func TestReplacedMasterNamesChanges(t *testing.T) {
 	t.Parallel()
 	for _, count := range []int{0, 3} {
 		runCase(t, fmt.Sprint(count), func(t *testing.T) {
 			r := newRestorableCluster(t)
+			var times []string
 			createFiles := func(count int) {
 				f := newMount(t, r.first)
 				f.wantHello(&wire.Hello{}, 0)
 				for range count {
 					root, _ := f.inode(lcfs.RootIno)
 					ino := f.newRange()
+					time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+					times = append(times, formatTime(time.Now().UnixNano()))
 					f.must(commit(create(root, ino, fmt.Sprintf("%032d", ino))))
-					time.Sleep(time.Second)
 				}
 				f.cancel()
+				time.Sleep(time.Minute) // so that the next mount waits for no lease
 			}
 			createFiles(1)
+			r.backup.Reset()
+			mustRestore(t, admin.Backup(r.first.self, &r.backup))
+			createFiles(min(count, 1))
 			r.stopOldMasters()
 			next, stop := r.startRestored("master-3", r.configs[2].Listen)
+			r.backup.Reset()
+			mustRestore(t, admin.Backup(next.self, &r.backup))
+			stop()
+			next, stop = r.startRestored("master-3", r.configs[2].Listen) // must not forget the first backup
 			newServer(t, next, "cs-1", 1)
 			stop()
 			r.startOldMasters()
 			time.Sleep(time.Minute)
-			began := time.Now()
-			createFiles(count)
+			createFiles(max(count-1, 0))
 			r.stopOldMasters()
 			start(t, next.cfg)
 
 			want := "may have changes that its successor lacks"
 			if count > 0 {
-				const layout = "2006-01-02 15:04:05 MST"
-				want = fmt.Sprintf("has confirmed 3 changes of files since the restore, from %s to %s", began.Format(layout),
-					began.Add(2*time.Second).Format(layout))
+				want = fmt.Sprintf("has confirmed 3 changes of files that its successor lacks, from %s to %s", times[1], times[3])
 			}
 			for _, c := range slices.Repeat(r.configs[:2], 2) { // the second time, the mark answers
 				startDuplicateMaster(t, c, want)()

@@ -11538,10 +11538,13 @@ type LineageReply struct {
 	Succeeded     int64                  `protobuf:"varint,2,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	WorksWithAddr bool                   `protobuf:"varint,3,opt,name=works_with_addr,json=worksWithAddr,proto3" json:"works_with_addr,omitempty"` // this master has lately had a leader, and one of its masters has the caller's address
 	// Only a master from before LineageRequest.restored sends these, and none up to 0.6.
-	Works         bool `protobuf:"varint,4,opt,name=works,proto3" json:"works,omitempty"`                          // this master has lately had a leader
-	HasLeader     bool `protobuf:"varint,5,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"` // its leader has worked after the question came
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Works     bool `protobuf:"varint,4,opt,name=works,proto3" json:"works,omitempty"`                          // this master has lately had a leader
+	HasLeader bool `protobuf:"varint,5,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"` // its leader has worked after the question came
+	// No master up to 0.6 sends these.
+	BackupIndex    map[int64]uint64 `protobuf:"bytes,6,rep,name=backup_index,json=backupIndex,proto3" json:"backup_index,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // see state.View.BackupIndexes
+	ReplacedCaller bool             `protobuf:"varint,7,opt,name=replaced_caller,json=replacedCaller,proto3" json:"replaced_caller,omitempty"`                                                                   // a restore has taken the calling master out of the cluster
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *LineageReply) Reset() {
@@ -11605,6 +11608,20 @@ func (x *LineageReply) GetWorks() bool {
 func (x *LineageReply) GetHasLeader() bool {
 	if x != nil {
 		return x.HasLeader
+	}
+	return false
+}
+
+func (x *LineageReply) GetBackupIndex() map[int64]uint64 {
+	if x != nil {
+		return x.BackupIndex
+	}
+	return nil
+}
+
+func (x *LineageReply) GetReplacedCaller() bool {
+	if x != nil {
+		return x.ReplacedCaller
 	}
 	return false
 }
@@ -16342,14 +16359,19 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\brestored\x18\x1d \x01(\x03R\brestored\"@\n" +
 	"\x0eLineageRequest\x12\x12\n" +
 	"\x04addr\x18\x01 \x01(\tR\x04addr\x12\x1a\n" +
-	"\brestored\x18\x02 \x01(\x03R\brestored\"\xa5\x01\n" +
+	"\brestored\x18\x02 \x01(\x03R\brestored\"\xd9\x02\n" +
 	"\fLineageReply\x12\x1a\n" +
 	"\brestored\x18\x01 \x01(\x03R\brestored\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\x03R\tsucceeded\x12&\n" +
 	"\x0fworks_with_addr\x18\x03 \x01(\bR\rworksWithAddr\x12\x14\n" +
 	"\x05works\x18\x04 \x01(\bR\x05works\x12\x1d\n" +
 	"\n" +
-	"has_leader\x18\x05 \x01(\bR\thasLeader\"\xd4\x01\n" +
+	"has_leader\x18\x05 \x01(\bR\thasLeader\x12I\n" +
+	"\fbackup_index\x18\x06 \x03(\v2&.lcfs.v1.LineageReply.BackupIndexEntryR\vbackupIndex\x12'\n" +
+	"\x0freplaced_caller\x18\a \x01(\bR\x0ereplacedCaller\x1a>\n" +
+	"\x10BackupIndexEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd4\x01\n" +
 	"\x13FindOriginalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\x06R\aprocess\x12\x12\n" +
@@ -16679,7 +16701,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 216)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 217)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -16896,8 +16918,9 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	nil,                              // 212: lcfs.v1.ListSnapshotsReply.ScheduleEntry
 	nil,                              // 213: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
 	nil,                              // 214: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 215: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 216: lcfs.v1.SetReply.ValuesEntry
+	nil,                              // 215: lcfs.v1.LineageReply.BackupIndexEntry
+	nil,                              // 216: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 217: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -17057,121 +17080,122 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	136, // 154: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
 	136, // 155: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
 	137, // 156: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
-	25,  // 157: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	25,  // 158: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	25,  // 159: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	85,  // 160: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	36,  // 161: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	36,  // 162: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	169, // 163: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	174, // 164: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	177, // 165: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	177, // 166: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	215, // 167: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	216, // 168: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	197, // 169: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	196, // 170: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
-	25,  // 171: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	85,  // 172: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	204, // 173: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	207, // 174: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 175: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 176: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 177: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 178: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	96,  // 179: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	157, // 180: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	159, // 181: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	170, // 182: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	170, // 183: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	172, // 184: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	161, // 185: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	163, // 186: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	165, // 187: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
-	167, // 188: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	175, // 189: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	175, // 190: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	175, // 191: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	178, // 192: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	145, // 193: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	147, // 194: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	149, // 195: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	151, // 196: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	153, // 197: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	155, // 198: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	180, // 199: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	182, // 200: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	184, // 201: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	186, // 202: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	188, // 203: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	190, // 204: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	201, // 205: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	194, // 206: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	198, // 207: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	198, // 208: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	192, // 209: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	125, // 210: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	128, // 211: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	130, // 212: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	132, // 213: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	208, // 214: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	134, // 215: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	139, // 216: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	143, // 217: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	141, // 218: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
-	205, // 219: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	122, // 220: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
-	5,   // 221: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 222: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 223: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 224: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	107, // 225: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	158, // 226: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	160, // 227: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	171, // 228: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	171, // 229: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	173, // 230: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	162, // 231: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	164, // 232: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	166, // 233: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
-	168, // 234: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	176, // 235: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	176, // 236: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	176, // 237: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	179, // 238: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	146, // 239: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	148, // 240: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	150, // 241: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	152, // 242: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	154, // 243: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	156, // 244: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	181, // 245: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	183, // 246: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	185, // 247: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	187, // 248: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	189, // 249: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	191, // 250: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	202, // 251: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	195, // 252: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	199, // 253: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	200, // 254: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	193, // 255: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	127, // 256: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	129, // 257: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	131, // 258: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	133, // 259: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	209, // 260: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	138, // 261: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	140, // 262: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	144, // 263: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	142, // 264: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
-	206, // 265: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	123, // 266: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
-	221, // [221:267] is the sub-list for method output_type
-	175, // [175:221] is the sub-list for method input_type
-	175, // [175:175] is the sub-list for extension type_name
-	175, // [175:175] is the sub-list for extension extendee
-	0,   // [0:175] is the sub-list for field type_name
+	215, // 157: lcfs.v1.LineageReply.backup_index:type_name -> lcfs.v1.LineageReply.BackupIndexEntry
+	25,  // 158: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	25,  // 159: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	25,  // 160: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	85,  // 161: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	36,  // 162: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	36,  // 163: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	169, // 164: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	174, // 165: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	177, // 166: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	177, // 167: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	216, // 168: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	217, // 169: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	197, // 170: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	196, // 171: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
+	25,  // 172: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	85,  // 173: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	204, // 174: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	207, // 175: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 176: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 177: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 178: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 179: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	96,  // 180: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	157, // 181: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	159, // 182: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	170, // 183: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	170, // 184: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	172, // 185: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	161, // 186: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	163, // 187: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	165, // 188: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
+	167, // 189: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	175, // 190: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	175, // 191: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	175, // 192: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	178, // 193: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	145, // 194: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	147, // 195: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	149, // 196: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	151, // 197: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	153, // 198: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	155, // 199: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	180, // 200: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	182, // 201: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	184, // 202: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	186, // 203: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	188, // 204: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	190, // 205: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	201, // 206: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	194, // 207: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	198, // 208: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	198, // 209: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	192, // 210: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	125, // 211: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	128, // 212: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	130, // 213: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	132, // 214: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	208, // 215: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	134, // 216: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	139, // 217: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	143, // 218: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	141, // 219: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
+	205, // 220: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	122, // 221: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
+	5,   // 222: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 223: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 224: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 225: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	107, // 226: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	158, // 227: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	160, // 228: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	171, // 229: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	171, // 230: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	173, // 231: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	162, // 232: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	164, // 233: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	166, // 234: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
+	168, // 235: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	176, // 236: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	176, // 237: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	176, // 238: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	179, // 239: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	146, // 240: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	148, // 241: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	150, // 242: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	152, // 243: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	154, // 244: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	156, // 245: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	181, // 246: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	183, // 247: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	185, // 248: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	187, // 249: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	189, // 250: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	191, // 251: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	202, // 252: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	195, // 253: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	199, // 254: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	200, // 255: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	193, // 256: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	127, // 257: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	129, // 258: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	131, // 259: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	133, // 260: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	209, // 261: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	138, // 262: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	140, // 263: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	144, // 264: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	142, // 265: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
+	206, // 266: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	123, // 267: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
+	222, // [222:268] is the sub-list for method output_type
+	176, // [176:222] is the sub-list for method input_type
+	176, // [176:176] is the sub-list for extension type_name
+	176, // [176:176] is the sub-list for extension extendee
+	0,   // [0:176] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -17295,7 +17319,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   216,
+			NumMessages:   217,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -11,7 +11,7 @@ import (
 func (p *typist) followSitePage(heading string) {
 	p.t.Helper()
 	for _, c := range readCommands(p.t, "docs/reference/second-site.md", heading) {
-		command, answer := strings.Replace(c[2], "cluster leave", "cluster leave --yes", 1), "passphrase"
+		command, answer := strings.Replace(c[2], "cluster leave", "cluster leave --force --yes", 1), "passphrase"
 		if strings.Contains(command, "cluster join") {
 			answer = p.secret
 		}
@@ -24,6 +24,8 @@ func (p *typist) followSitePage(heading string) {
 		}
 	}
 }
+
+const lateChanges = "of files that its successor lacks, from 2"
 
 const isReady = "lcfs status >said && grep 'zone home: has all chunks; its master is 0.. s behind' said && " +
 	"grep 'zone office: has all chunks; its master leads' said"
@@ -73,6 +75,7 @@ func TestSecondSite(t *testing.T) {
 	plugIn()
 	awaitStop()
 
+	failsWith(t, a1, "lcfs cluster leave --yes", lateChanges, "--force")
 	p.followSitePage("The way back")
 	b.Run(t, retryScript(isReady)+"lcfs verify /mnt/team")
 	wantServers(t, b, "HEALTHY master-3 master-4 master-5 chunkserver-3 chunkserver-4 chunkserver-5")
@@ -89,14 +92,16 @@ func TestPowerReturnsBeforeLink(t *testing.T) {
 	a1.PowerOn(t)
 	a2.PowerOn(t)
 	a1.Run(t, "lcfs mount --wait 2m /mnt/team; seq 600000 >/mnt/team/late; lcfs umount /mnt/team")
-	const changes = "of files since the restore, from 2"
 	awaitRefusals := func() {
 		for _, m := range []*machine.Machine{a1, a2} {
-			m.Run(t, retryScript("lcfs status | grep 'UNAVAILABLE.*"+changes+"'"))
-			failsWith(t, m, "lcfs cluster leave --yes", changes, "'Save its last changes'", "--force")
+			m.Run(t, retryScript("lcfs status | grep 'UNAVAILABLE.*"+lateChanges+"'"))
+			failsWith(t, m, "lcfs cluster leave --yes", lateChanges, "'Save its last changes'", "--force")
 		}
 	}
+	a2.Run(t, "systemctl stop lcfs-master")
 	plugIn()
+	a2.Run(t, retryScript("lcfs cluster leave --yes 2>&1 | grep 'master-2 was replaced by a restore, and may have'"))
+	a2.Run(t, "systemctl start --no-block lcfs-master")
 	awaitRefusals()
 
 	plugIn = b.CutNetwork(t)
@@ -104,5 +109,5 @@ func TestPowerReturnsBeforeLink(t *testing.T) {
 	a1.Run(t, "tar -xOf changes.tar ./late | cmp - <(seq 600000)")
 	plugIn()
 	awaitRefusals()
-	succeedsWith(t, a1, "lcfs cluster leave --force --yes", changes, "has left the cluster")
+	succeedsWith(t, a1, "lcfs cluster leave --force --yes", lateChanges, "has left the cluster")
 }

@@ -29,6 +29,8 @@ type Successor struct {
 	ID       lcfs.ServerID
 	Addr     string
 	Restored int64 // Unix nanoseconds
+	// BackupIndex is the last entry of this master's log that the successor has; 0 if that is unknown.
+	BackupIndex uint64
 }
 
 // Lineage returns the lineage of this master's state.
@@ -37,7 +39,8 @@ func (m *Master) Lineage() (l state.Lineage) {
 	return l
 }
 
-// AnswerLineage answers FindSuccessor and AskForPredecessor of another master.
+// AnswerLineage answers FindSuccessor and AskForPredecessor of another master, and 'lcfs cluster
+// leave' on its machine.
 func (m *Master) AnswerLineage(ctx context.Context, q *wire.LineageRequest) *wire.LineageReply {
 	// A master that joins has no state yet, and its leader may be the caller. The lineage is read
 	// second, so that it is not older than that state.
@@ -47,6 +50,10 @@ func (m *Master) AnswerLineage(ctx context.Context, q *wire.LineageRequest) *wir
 	works := mayWork && (leader != "" || time.Since(m.LastLed()) < worksFor)
 	r := &wire.LineageReply{Restored: own.Restored, Succeeded: own.Succeeded,
 		WorksWithAddr: works && slices.Contains(m.OtherMasters(), q.Addr)}
+	_, caller, _ := wire.Peer(ctx) // "" on the local socket
+	m.State.View(func(v *state.View) {
+		r.BackupIndex, r.ReplacedCaller = v.BackupIndexes(), v.IsReplaced(lcfs.ServerID(caller))
+	})
 	if works && own.Restored < q.Restored {
 		r.Works, r.HasLeader = true, m.hasWorkingLeader(ctx)
 	}
@@ -162,7 +169,7 @@ func (m *Master) askForSuccessor(ctx context.Context, row state.Server) *Success
 	if !own.IsReplacedBy(r.GetSucceeded()) {
 		return nil
 	}
-	return &Successor{ID: id, Addr: addr, Restored: r.Succeeded}
+	return &Successor{ID: id, Addr: addr, Restored: r.Succeeded, BackupIndex: r.BackupIndex[own.Restored]}
 }
 
 // hasFoundRestored reports whether a restored master has last answered in the place of a master.

@@ -3,7 +3,10 @@ package state
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
+
+	"lcfs/pkg/lcfs"
 )
 
 // Lineage orders the masters that restores have made of one cluster. The times are Unix
@@ -31,6 +34,32 @@ func (l Lineage) IsReplacedBy(succeeded int64) bool { return succeeded > l.Resto
 func (l Lineage) RecordRestore(now time.Time) Command {
 	return &SetOption{Name: restoredOption, Value: strconv.FormatInt(max(now.UnixNano(), l.Restored+1), 10)}
 }
+
+// RecordBackup returns the command that records up to which index the backup of a restore had the
+// log of the masters with this lineage.
+func (l Lineage) RecordBackup(index uint64) Command {
+	return &SetOption{Name: fmt.Sprint(backupPrefix, l.Restored), Value: strconv.FormatUint(index, 10)}
+}
+
+// BackupIndexes returns the records of RecordBackup, by the Lineage.Restored of the earlier masters.
+// This state lacks all later entries of their logs. A restore by 0.6 has left no record, and neither
+// has one from an offsite copy.
+func (v *View) BackupIndexes() map[int64]uint64 {
+	indexes := map[int64]uint64{}
+	for name, value := range v.Options(backupPrefix) {
+		restored, _ := strconv.ParseInt(strings.TrimPrefix(name, backupPrefix), 10, 64)
+		indexes[restored], _ = strconv.ParseUint(value, 10, 64)
+	}
+	return indexes
+}
+
+// RecordReplaced returns the command that records that a restore has taken out a master.
+func RecordReplaced(id lcfs.ServerID) Command {
+	return &SetOption{Name: replacedPrefix + string(id), Value: "1"}
+}
+
+// IsReplaced reports whether RecordReplaced has named a master.
+func (v *View) IsReplaced(id lcfs.ServerID) bool { return v.Option(replacedPrefix+string(id)) != "" }
 
 // RecordSuccession returns the command that makes the last restore count. It needs WithSnapshots.
 func (l Lineage) RecordSuccession() Command {

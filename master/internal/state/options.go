@@ -28,6 +28,8 @@ var (
 	restoredOption    = defineRecord("lineage/restored")    // no prefix; see Lineage
 	succeededOption   = defineRecord("lineage/succeeded")   // likewise
 	predecessorOption = defineRecord("lineage/predecessor") // likewise
+	backupPrefix      = defineRecord("lineage/backup/")     // a value of restoredOption; see BackupIndexes
+	replacedPrefix    = defineRecord("lineage/replaced/")   // a master: "1"
 	hostPrefix        = defineRecord("host ")               // a server: the name of its machine
 )
 

@@ -110,8 +110,8 @@ func (d *ServerDir) readOwner() error {
 	return err
 }
 
-// ReadLateChanges returns the words of a replaced master on the changes that it has confirmed since
-// the restore: a sentence without its subject. It returns "" if there are none, or none to save.
+// ReadLateChanges returns the words of a replaced master on the changes that its successor lacks: a
+// sentence without its subject. It returns "" if there are none, or none to save.
 func (d *ServerDir) ReadLateChanges() (string, error) {
 	if d.Role != lcfs.RoleMaster || d.Marked {
 		return "", nil
@@ -126,6 +126,12 @@ func (d *ServerDir) ReadLateChanges() (string, error) {
 	text, err := io.ReadAll(io.LimitReader(f, 1024))
 	_, changes, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
 	return changes, err
+}
+
+// HasFoundSuccessor reports whether a master has recorded that a restore has replaced it.
+func (d *ServerDir) HasFoundSuccessor() bool {
+	_, err := d.root.Lstat(replacedFile)
+	return err == nil
 }
 
 // Lock refuses a directory in which a server runs, and keeps servers out until Close.

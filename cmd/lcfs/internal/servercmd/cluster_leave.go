@@ -57,7 +57,7 @@ func clusterLeaveCommand(newRoot func() *cobra.Command) *cobra.Command {
 		Long: `Stops this machine's master and chunkserver, and deletes their data and your disk cache. Afterwards the machine can join
 or create a cluster. Unmount first, and take the machine out with 'lcfs cluster remove NAME' on a master: the command
 refuses unless the masters say that the machine is out. It also refuses if a restore has replaced this machine's master,
-and that master has confirmed changes since.
+and the new masters may lack changes of that one.
 
 The volume's key is moved aside, never deleted. A local volume stays, and so does each file that no server has made. If
 the command is interrupted, run it again.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
@@ -115,7 +116,10 @@ func isKeyOfLocalVolume(dir string) bool {
 	})
 }
 
-// refuseLateChanges refuses a replaced master that has confirmed changes since the restore.
+const saveLateChanges = "first copy them out: see 'Save its last changes' in docs/reference/second-site.md; " +
+	"afterwards, or to lose them, add --force"
+
+// refuseLateChanges refuses a replaced master that has changes which its successor lacks.
 func (d *departure) refuseLateChanges(context.Context) error {
 	for _, dir := range d.dirs {
 		changes, err := dir.ReadLateChanges()
@@ -125,8 +129,7 @@ func (d *departure) refuseLateChanges(context.Context) error {
 		if changes == "" {
 			continue
 		}
-		if err := d.refuseUnlessForced(dir.Server+" "+changes, "first copy them out: see 'Save its last changes' in "+
-			"docs/reference/second-site.md; afterwards, or to lose them, add --force"); err != nil {
+		if err := d.refuseUnlessForced(dir.Server+" "+changes, saveLateChanges); err != nil {
 			return err
 		}
 	}
@@ -141,6 +144,8 @@ const (
 	// tolerated comes from a master that does not lead. It may have missed the server's removal.
 	tolerated
 	takenOut
+	// replaced is takenOut by a restore, for a master that has not counted its changes.
+	replaced
 	// needed comes from a leader. It also overrules the lie of a master that was removed.
 	needed
 )
@@ -181,6 +186,9 @@ func (d *departure) refuseMembers(ctx context.Context) (err error) {
 			err = d.refuseUnlessForced("the cluster still counts on "+dir.Server, "first run "+
 				cli.QuoteCommand("lcfs cluster remove", status.ThisHost())+
 				" on a master; to destroy the cluster and all its files, add --force")
+		case word == replaced:
+			err = d.refuseUnlessForced(dir.Server+" was replaced by a restore, and may have changes of files that its "+
+				"successor lacks", "start it, so that 'lcfs status' here counts them; if there are some, "+saveLateChanges)
 		case word != takenOut:
 			err = d.refuseUnlessForced("no master confirms that the cluster has taken out "+dir.Server,
 				"see 'lcfs status' and 'lcfs cluster remove' on a master; if this machine is out, or to destroy the "+
@@ -223,11 +231,27 @@ func askForStanding(ctx context.Context, dir *host.ServerDir, masters []string) 
 	}
 	for _, addr := range masters {
 		if conn, err := (client.Network{}).DialMaster(addr, identity); err == nil {
-			word = max(word, judgeAnswer(fetchStatus(ctx, wire.NewAdminClient(conn))))
+			word = max(word, askMaster(ctx, wire.NewAdminClient(conn), dir))
 			conn.Close()
 		}
 	}
 	return word
+}
+
+func askMaster(ctx context.Context, c wire.AdminClient, dir *host.ServerDir) standing {
+	word := judgeAnswer(fetchStatus(ctx, c))
+	if word != takenOut || dir.Role != lcfs.RoleMaster || dir.HasFoundSuccessor() {
+		return word
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	switch lineage, err := c.GetLineage(ctx, &wire.LineageRequest{}); {
+	case err != nil:
+		return unanswered
+	case lineage.ReplacedCaller:
+		return replaced
+	}
+	return takenOut
 }
 
 // refuseMounts refuses while this user has the volume mounted, or the next boot would mount it. A

@@ -39,7 +39,7 @@ func TestLeaveWarnsOfUnsentChanges(t *testing.T) {
 
 // Only a mark that names changes needs --force. The plan then names them, too.
 func TestLeaveKeepsLateChanges(t *testing.T) {
-	const successor, changes = "master-3 at b:9400\n", "has confirmed 3 changes of files since the restore"
+	const successor, changes = "master-3 at b:9400\n", "has confirmed 3 changes of files that its successor lacks"
 	for mark, isRefused := range map[string]bool{successor: false, successor + changes + "\n": true} {
 		path, id := t.TempDir(), "lcfs://"+lcfs.NewClusterID().String()+"/master/master-1\n"
 		err := errors.Join(os.WriteFile(filepath.Join(path, "id"), []byte(id), 0o600),
