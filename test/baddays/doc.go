@@ -1,6 +1,7 @@
 // Package baddays runs a table of bad days on real clusters (table_test.go). A part of the cluster
 // dies, hangs or fills up; then it comes back, or is replaced. A server may come back at another
-// address, which the status must then show.
+// address, which the status must then show. A part may also be empty at its start, because its
+// drive is not mounted (empty_test.go).
 //
 // Each cell has a new cluster with three masters, and four chunkservers in two zones. Each disk is
 // an ext4 image (drive_test.go). Programs of an ordinary user work in two mounts, and a watcher of

@@ -2,13 +2,16 @@ package baddays
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	"lcfs/internal/disktest"
+	"lcfs/test/cluster"
 	"lcfs/test/harness"
 )
 
@@ -42,7 +45,15 @@ func (d *drive) format() {
 
 func (d *drive) mount() { disktest.Run(d.t, "mount", "-o", "loop,noinit_itable", d.image, d.dir) }
 
-func (d *drive) unmount() { disktest.Run(d.t, "umount", d.dir) }
+// unmount waits, as the mounts of this machine keep replicas open for some seconds after a read.
+func (d *drive) unmount() {
+	cluster.Wait(d.t, "the unmount of "+d.dir, func() error {
+		if out, err := exec.Command("umount", d.dir).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+}
 
 // fail makes all further writes fail, until the next mount.
 func (d *drive) fail() { disktest.Run(d.t, "mount", "-o", "remount,abort", d.dir) }

@@ -175,7 +175,8 @@ func TestBadDays(t *testing.T) {
 	for _, c := range slices.Concat(
 		listMasterCells("the leader", chooseLeader), listMasterCells("a follower", chooseFollower),
 		listChunkserverCells("a chunkserver", choose(victim), "PART is full"),
-		listChunkserverCells("a zone", chooseZone, "zone "+farZone+" is full"), listDiskCells(), listOffsiteCells()) {
+		listChunkserverCells("a zone", chooseZone, "zone "+farZone+" is full"), listDiskCells(), listOffsiteCells(),
+		listEmptyCells()) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			c.run(t)
