@@ -47,6 +47,7 @@ var actions = []action{
 	{"change other settings", 1, false, (*rig).changeSettings},
 	{"change a project", 2, false, inAnyVolume((*rig).changeProject)},
 	{"make a project anew", 1, false, inAnyVolume((*rig).remakeProject)},
+	{"move files out of a project with one replica", 1, true, inAnyVolume((*rig).moveOutOfScratch)},
 	{"change the rules for compression", 6, false, inAnyVolume((*rig).changeCompression)},
 	{"use up an allowance", 1, false, inAnyVolume((*rig).useUpAllowance)},
 	{"take a snapshot", 4, false, inAnyVolume((*rig).takeSnapshot)},
@@ -73,6 +74,7 @@ var actions = []action{
 
 	{"check the health", 2, false, inAnyVolume((*rig).sampleHealth)},
 	{"call for help", 1, true, (*rig).callForHelp},
+	{"name a missing mail program", 1, true, (*rig).nameMissingProgram},
 	{"scrub", 1, false, (*rig).scrub},
 	{"restart a chunkserver", 1, false, (*rig).restartChunkserver},
 	{"restart with the disks in another order", 1, false, (*rig).reorderDisks},
@@ -92,6 +94,8 @@ var actions = []action{
 	{"fetch an automatic backup", 1, true, (*rig).fetchBackup},
 	{"await compaction", 1, true, inAnyVolume((*rig).awaitCompaction)},
 	{"restore the masters", 1, false, (*rig).restoreMasters},
+	{"try a backup beside the masters", 1, true, (*rig).tryBackup},
+	{"restore an older backup first", 1, true, (*rig).restoreOlderFirst},
 
 	{"send an offsite copy", 3, false, inAnyVolume((*rig).sendCopy)},
 	{"damage the offsite destination", 3, false, (*rig).damageDestination},

@@ -35,6 +35,9 @@
 // From one action on, a master is a standby. After each restore, two of the replaced masters start
 // again, and must stop (standby_test.go).
 //
+// In a soak, the administrator also makes mistakes (mistakes_test.go). A chunkserver is sent to the
+// trial of a backup, which must refuse it. An older backup is restored before the right one.
+//
 // In a soak, an invited laptop has a further mount for three actions. Its stores through mappings
 // wait on full disks, it ends while it is cut off (unsent_test.go), and it sleeps with locks
 // (locks_test.go). Only these actions may put files into lost+found, and they remove it. The first

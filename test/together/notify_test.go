@@ -1,7 +1,10 @@
 package together
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"lcfs/internal/status"
 	"lcfs/test/cluster"
@@ -43,5 +46,28 @@ func (r *rig) callForHelp() {
 	r.awaitStatus("that the masters expect no watcher", func(s *status.Cluster) bool {
 		isOurs := func(w status.Watcher) bool { return slices.Contains(hosts, string(w.Server)) }
 		return !slices.ContainsFunc(s.Watchers, isOurs)
+	})
+}
+
+// nameMissingProgram gives a watcher a mail program that does not exist. The command and the status
+// must say so, until the program is installed.
+func (r *rig) nameMissingProgram() {
+	r.awaitVoters()
+	host, mail := chooseOne(r, r.listServers("master")...), filepath.Join(r.TempDir(), "mail")
+	r.note("  the machine of %s watches", host)
+	w := r.NewWatcher(r, host, cluster.NewReceiver(r), "1m")
+	defer w.Kill()
+	said, err := w.Command("notify", "set", "--command", mail+" ops", "--data-dir", r.dataDir(host)).CombinedOutput()
+	if err != nil || !strings.Contains(string(said), mail+" is not found") {
+		r.Fatalf("'notify set' ends with %v: %s", err, said)
+	}
+	w.Start(r)
+	warning := "the machine of " + host + " cannot deliver its calls for help, as a program"
+	r.awaitStatus(warning, func(s *status.Cluster) bool { return hasReason(s, warning) })
+	r.Must(os.Symlink("/bin/true", mail))
+	r.awaitStatus("that the program is found", func(s *status.Cluster) bool { return !hasReason(s, warning) })
+	harness.Output(r, w.Command("notify", "off"))
+	r.awaitStatus("that the masters expect no watcher", func(s *status.Cluster) bool {
+		return !slices.ContainsFunc(s.Watchers, func(w status.Watcher) bool { return string(w.Server) == host })
 	})
 }

@@ -84,7 +84,10 @@ func (r *rig) awaitCompaction() {
 
 // restoreMasters loses all masters, and follows the recipe of docs/12-repair.md. One mount of the
 // first volume stays, and both of the lasting one. Two of the lost masters then come back.
-func (r *rig) restoreMasters() {
+func (r *rig) restoreMasters() { r.restoreMastersAfter(func() {}) }
+
+// restoreMastersAfter is restoreMasters with a step between the loss and the restore.
+func (r *rig) restoreMastersAfter(mistake func()) {
 	if r.backup == nil {
 		r.backUp()
 		r.rest()
@@ -107,7 +110,10 @@ func (r *rig) restoreMasters() {
 		if r.restored { // masters that begin twice from one backup end the new sessions, too
 			r.ExpectLoss(r, "mount-2")
 		}
-		replaced = r.replaceMasters()
+		replaced = r.killMasters()
+		mistake()
+		r.restoreFirstMaster(r.backupFile())
+		r.addServers("master", masters)
 		r.lcfs("key", "publish", "--volume", lasting.volume)
 		for _, mount := range r.listAllMounts() {
 			cluster.Wait(r, mount+" to go back", func() error {
@@ -140,9 +146,8 @@ func (r *rig) restoreMasters() {
 	r.restartReplaced(replaced)
 }
 
-// replaceMasters restores the backup at the address of an old master, and adds the others. It
-// returns the other old masters, which keep their data.
-func (r *rig) replaceMasters() (replaced []string) {
+// killMasters kills all masters. It returns all but the first, which leave and keep their data.
+func (r *rig) killMasters() (replaced []string) {
 	old := r.listServers("master")
 	for _, name := range old {
 		r.Kill(r, name)
@@ -150,10 +155,17 @@ func (r *rig) replaceMasters() (replaced []string) {
 	for _, name := range old[1:] {
 		r.renameMark(name, ".joined", ".left")
 	}
-	r.Must(os.RemoveAll(r.dataDir(old[0])))
-	r.lcfs("restore", r.backupFile(), "--id", old[0], "--data-dir", r.dataDir(old[0]))
-	r.addServers("master", masters)
 	return old[1:]
+}
+
+// restoreFirstMaster restores a backup in the place of the master that killMasters has kept.
+func (r *rig) restoreFirstMaster(backup string) {
+	name := r.listServers("master")[0]
+	if r.Running(name) {
+		r.End(name)
+	}
+	r.Must(os.RemoveAll(r.dataDir(name)))
+	r.lcfs("restore", backup, "--id", name, "--data-dir", r.dataDir(name))
 }
 
 // removeDamaged takes the model back to the backup. It removes the files that were changed or

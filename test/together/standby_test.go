@@ -1,15 +1,12 @@
 package together
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"lcfs/internal/status"
-	"lcfs/test/cluster"
 )
 
 // letStandbyLead makes two masters standbys and stops the third, so that a standby has to lead. The
@@ -55,14 +52,8 @@ func (r *rig) restartReplaced(names []string) {
 	}
 	r.Up(r)
 	for _, name := range names {
-		cluster.Wait(r, name+" to say that it is replaced", func() error {
-			cmd, s := r.Command("status", "--json", "--data-dir", r.dataDir(name)), status.New()
-			cmd.Env = append(cmd.Env, "LCFS_MASTER=")
-			out, err := cmd.Output() // the exit status is the health
-			if json.Unmarshal(out, s) != nil || s.Leaderless == nil || !s.Leaderless.IsReplaced {
-				return errors.Join(err, fmt.Errorf("its status is %s", out))
-			}
-			return nil
+		r.awaitOwnStatus(r.dataDir(name), "that "+name+" is replaced", func(s *status.Cluster) bool {
+			return s.Leaderless != nil && s.Leaderless.IsReplaced
 		})
 	}
 	for _, name := range names {
