@@ -237,7 +237,8 @@ func (c *controlStream) answerIntroduction(refusal error) error {
 }
 
 // checkLeader decides by a master's first order whether to obey it. It records nothing: a restored
-// master may still give way to the old ones, which must then find this server as it was. Kind Fenced.
+// master may still give way to the old ones, which must then find this server as it was. Kind
+// Fenced.
 func (c *controlStream) checkLeader(addr string, hello *wire.Attach, first *wire.Order) error {
 	// Restored masters on this machine may be a trial. To obey them would shut out the real ones.
 	if c.isGuess && first.Incarnation != hello.Incarnation {

@@ -15,9 +15,9 @@ type lateChanges struct {
 	isIncomplete bool  // the log does not reach back to the backup, or its index is unknown
 }
 
-// countLateChanges also counts entries that are not applied: after a restart, a master does not know
-// how many of them the leader has confirmed. So the count may be too high, by the commits that were
-// refused or under way.
+// countLateChanges also counts entries that are not applied: after a restart, a master does not
+// know how many of them the leader has confirmed. So the count may be too high, by the commits that
+// were refused or under way.
 func countLateChanges(node *consensus.Node, backupIndex uint64) (c lateChanges) {
 	if backupIndex == 0 {
 		return lateChanges{isIncomplete: true}

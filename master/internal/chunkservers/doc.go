@@ -8,10 +8,10 @@
 // # Attaching
 //
 // A server is alive only after both sides have accepted each other. The leader checks the server's
-// first message, and introduces itself (introduce.go). The server agrees, or answers why it refuses.
-// Only then does the log record a succession, or the server as alive. A new incarnation and a
-// readmission come first. The status names a refusal of either side for as long as the server keeps
-// trying.
+// first message, and introduces itself (introduce.go). The server agrees, or answers why it
+// refuses. Only then does the log record a succession, or the server as alive. A new incarnation
+// and a readmission come first. The status names a refusal of either side for as long as the server
+// keeps trying.
 //
 //   - If the stream breaks or a process dies after the introduction, the server attaches again. It
 //     records the leader only at the order Attached. So it claims no incarnation and no succession

@@ -29,7 +29,8 @@ type Successor struct {
 	ID       lcfs.ServerID
 	Addr     string
 	Restored int64 // Unix nanoseconds
-	// BackupIndex is the last entry of this master's log that the successor has; 0 if that is unknown.
+	// BackupIndex is the last entry of this master's log that the successor has; 0 if that is
+	// unknown.
 	BackupIndex uint64
 }
 

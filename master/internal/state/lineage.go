@@ -41,9 +41,9 @@ func (l Lineage) RecordBackup(index uint64) Command {
 	return &SetOption{Name: fmt.Sprint(backupPrefix, l.Restored), Value: strconv.FormatUint(index, 10)}
 }
 
-// BackupIndexes returns the records of RecordBackup, by the Lineage.Restored of the earlier masters.
-// This state lacks all later entries of their logs. A restore by 0.6 has left no record, and neither
-// has one from an offsite copy.
+// BackupIndexes returns the records of RecordBackup, by the Lineage.Restored of the earlier
+// masters. This state lacks all later entries of their logs. A restore by 0.6 has left no record,
+// and neither has one from an offsite copy.
 func (v *View) BackupIndexes() map[int64]uint64 {
 	indexes := map[int64]uint64{}
 	for name, value := range v.Options(backupPrefix) {
