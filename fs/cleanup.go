@@ -12,8 +12,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// FindOpenFiles returns a machine for each of the inodes that is open. It serves 'lcfs clean-up',
-// and may change in any release.
+// FindOpenFiles returns a machine for each of the inodes that is open. It serves 'lcfs clean-up'.
 func (v *Volume) FindOpenFiles(ctx context.Context, numbers []uint64) (map[uint64]string, error) {
 	open := map[uint64]string{}
 	found, err := v.findOpenInodes(ctx, listInos(numbers))
@@ -34,8 +33,7 @@ func (v *Volume) NameMachine(ctx context.Context) (string, error) {
 	return machines.Name(edits.MachineID(found.GetOwn())), err
 }
 
-// JudgeAside returns one page of verdicts. It serves 'lcfs clean-up', and may change in any
-// release.
+// JudgeAside returns one page of verdicts. It serves 'lcfs clean-up'.
 func (v *Volume) JudgeAside(ctx context.Context, q undoplan.AsideRequest) (*undoplan.AsidePage, error) {
 	return readWithSnapshots(ctx, v, resumption{}, func(all []SnapshotInfo) (_ *undoplan.AsidePage, err error) {
 		cfg := v.prepareAside(q, all, v.newEditReader())
@@ -63,7 +61,7 @@ func (v *Volume) prepareAside(q undoplan.AsideRequest, history []SnapshotInfo, r
 
 // FindSavedVersions returns the versions that a snapshot has of some inodes. An inode gets the zero
 // Version if it is damaged, or if the snapshot lacks its project. The method serves
-// 'lcfs clean-up', and may change in any release.
+// 'lcfs clean-up'.
 func (v *Volume) FindSavedVersions(ctx context.Context, q undoplan.SavedRequest) (map[uint64]undoplan.Version, error) {
 	s, err := v.snapshots.Find(ctx, q.Snapshot)
 	if err != nil {

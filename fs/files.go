@@ -14,26 +14,26 @@ import (
 
 // These types are the arguments and results of the methods of Files.
 type (
-	File   = ops.File
-	Attr   = ops.Attr
-	Caller = ops.Caller
-	Change = ops.Change
-	Source = ops.Source
+	File      = ops.File
+	Attr      = ops.Attr
+	Caller    = ops.Caller
+	Change    = ops.Change
+	Source    = ops.Source
+	Entry     = metadata.Entry
+	DirCursor = metadata.DirCursor
 )
 
-// Files gives access to the files of a volume without the kernel. It has all operations of a mount.
-// These operations rely on the kernel to check their arguments, so the methods of Files check them
-// first. Kind Invalid means that the kernel would never have passed such an argument.
+// Files gives access to the files of a volume without the kernel. It has a method for each request of
+// the kernel. A mount's operations rely on the kernel to check their arguments, so these methods
+// check them first. Kind Invalid means that the kernel would never have passed such an argument.
 //
 // Files works on inode numbers. Most programs want [Root], which works on paths.
 type Files struct {
-	*operations
-	rows *metadata.DB
-	open *openInodes
-	gate *changeGate
+	operations *ops.Volume
+	rows       *metadata.DB
+	open       *openInodes
+	gate       *changeGate
 }
-
-type operations = ops.Volume
 
 // Files returns the volume's file operations as Go methods, for a program that uses or serves the
 // files without Mount.
@@ -150,7 +150,7 @@ func (f Files) SetXattr(ctx context.Context, ino lcfs.Ino, name string, value []
 }
 
 // Next reads the next entries of a directory into w, without "." and "..".
-func (f Files) Next(ctx context.Context, dir lcfs.Ino, w *metadata.DirCursor) error {
+func (f Files) Next(ctx context.Context, dir lcfs.Ino, w *DirCursor) error {
 	if w == nil {
 		return lcfs.Errorf("list", lcfs.Invalid, "the cursor is nil")
 	}

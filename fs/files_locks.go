@@ -37,6 +37,11 @@ func (f Files) Unlock(ctx context.Context, l locks.Lock) error {
 	return f.operations.Unlock(ctx, l)
 }
 
+// DropLocks releases all locks that an owner has on a file.
+func (f Files) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) error {
+	return f.operations.DropLocks(ctx, ino, owner)
+}
+
 // TestLock returns a lock that conflicts with l, or nil.
 func (f Files) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error) {
 	if err := checkLock(l); err != nil {

@@ -132,7 +132,7 @@ func (in *inspector) resolvePath(ctx context.Context, path string) (at tree, ino
 			if s, err = open(ctx, parts[0]); err != nil {
 				break
 			}
-			at = tree{s, snapshotfs.MetadataOf(s)}
+			at = tree{s, s.Metadata()}
 			if a, err = s.GetAttr(ctx, ino); lcfs.KindOf(err) == lcfs.Stale {
 				err = lcfs.Errorf(op, lcfs.NotFound, "the directory was made after this snapshot")
 			}

@@ -8,7 +8,6 @@ import (
 	"lcfs/fs/internal/changelog"
 	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/metadata"
-	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 )
 
@@ -79,7 +78,7 @@ func (v *Volume) openMoments(ctx context.Context, names [2]string) ([2]changelog
 			if err != nil {
 				return at, nil, err
 			}
-			at[i], bytes[i] = s, contentSource{snapshotfs.MetadataOf(s), s}
+			at[i], bytes[i] = s, contentSource{s.Metadata(), s}
 		}
 	}
 	return at, func(ctx context.Context, a Attr) (bool, error) { return sameBytes(ctx, bytes, a) }, nil

@@ -23,8 +23,7 @@ type (
 // each snapshot's name to the time it was taken.
 const SnapshotTimes = snapshotfs.Times
 
-// SnapshotHistory names a further attribute there, which has the result of History. It serves the
-// commands of lcfs, and may change in any release.
+// SnapshotHistory names a further attribute there, which has the result of History.
 const SnapshotHistory = snapshotfs.HistoryAttr
 
 // ErrNoSnapshots is the error of all calls that would open a snapshot of a volume with
@@ -104,7 +103,7 @@ func (v *Volume) TakeTemporarySnapshot(ctx context.Context, tag string) (string,
 }
 
 // TakeCleanUpSnapshot takes a snapshot that stays for seven days, after all mounts have flushed. It
-// serves 'lcfs clean-up', and may change in any release. Error kinds:
+// serves 'lcfs clean-up'. Error kinds:
 //   - NotPermitted: this member may not write, or the volume's snapshots are off.
 //   - Limit: the volume has too many such snapshots.
 //   - Unsupported: the mount shows no snapshots, or a master runs an older release.

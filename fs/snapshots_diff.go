@@ -5,7 +5,6 @@ import (
 
 	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/metadata"
-	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 )
 
@@ -29,7 +28,7 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 		return nil, err
 	}
 	var after volumeVersion = v.ops
-	bytes := [2]contentSource{{snapshotfs.MetadataOf(before), before}, {v.db, v.ops}}
+	bytes := [2]contentSource{{before.Metadata(), before}, {v.db, v.ops}}
 	first, last := before.Number, uint64(0)
 	if to == "" {
 		err = persistWhatFits(ctx, v.ops) // the list of changed inodes comes from the masters
@@ -37,7 +36,7 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 		err = e
 	} else {
 		after, first, last = s, min(first, s.Number), max(first, s.Number)
-		bytes[1] = contentSource{snapshotfs.MetadataOf(s), s}
+		bytes[1] = contentSource{s.Metadata(), s}
 	}
 	if err != nil || first == last {
 		return nil, err

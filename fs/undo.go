@@ -108,7 +108,7 @@ func (v *Volume) hasSameContent(ctx context.Context, snapshots [2]uint64, files 
 			if err != nil {
 				return false, err
 			}
-			at[i], readlink = contentSource{snapshotfs.MetadataOf(s), s}, s.Readlink
+			at[i], readlink = contentSource{s.Metadata(), s}, s.Readlink
 		}
 		if files[i].Mode&meta.TypeMask == meta.TypeSymlink {
 			var err error

@@ -45,8 +45,7 @@ func (v *Volume) unsentKiB() int64 {
 	return (v.UnsentBytes() + 1023) >> 10
 }
 
-// UnsentBytes returns how many written bytes the servers do not have yet, at most. It is for the
-// commands of lcfs, and may change.
+// UnsentBytes returns how many written bytes the servers do not have yet, at most.
 func (v *Volume) UnsentBytes() int64 {
 	left, _, _ := v.data.Memory()
 	return left

@@ -2187,15 +2187,6 @@ type KeepAlive struct {
 	Stopped       []*Program             `protobuf:"bytes,13,rep,name=stopped,proto3" json:"stopped,omitempty"`                          // programs that have lost a lock, at most 256
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
-
-	// Deprecated: use Pending.
-	Unsettled uint32 `json:"-"`
-	// Deprecated: use Returning.
-	Settling bool `json:"-"`
-	decoded  struct {
-		unsettled uint32
-		settling  bool
-	}
 }
 
 func (x *KeepAlive) Reset() {
@@ -2211,7 +2202,7 @@ func (x *KeepAlive) String() string {
 
 func (*KeepAlive) ProtoMessage() {}
 
-func (x *KeepAlive) generated() protoreflect.Message {
+func (x *KeepAlive) ProtoReflect() protoreflect.Message {
 	mi := &file_pkg_wire_control_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -3209,10 +3200,6 @@ type ChunkRow struct {
 	Wanted        uint32                 `protobuf:"varint,10,opt,name=wanted,proto3" json:"wanted,omitempty"` // whole replicas, or shards with the same margin; 0: not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
-
-	// Deprecated: use Synced.
-	Settled uint32 `json:"-"`
-	decoded struct{ settled uint32 }
 }
 
 func (x *ChunkRow) Reset() {
@@ -3228,7 +3215,7 @@ func (x *ChunkRow) String() string {
 
 func (*ChunkRow) ProtoMessage() {}
 
-func (x *ChunkRow) generated() protoreflect.Message {
+func (x *ChunkRow) ProtoReflect() protoreflect.Message {
 	mi := &file_pkg_wire_control_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))

@@ -6,5 +6,3 @@
 package wire
 
 //go:generate protoc --go_out=../.. --go_opt=module=lcfs --go-grpc_out=../.. --go-grpc_opt=module=lcfs -I../.. pkg/wire/control.proto
-//go:generate sed -i -f deprecated.sed control.pb.go
-//go:generate gofmt -w control.pb.go

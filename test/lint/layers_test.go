@@ -34,7 +34,6 @@ var layers = []struct {
 	{folders: commandFolders("cli")},
 	{folders: commandFolders("bucket", "csi", "daemon", "holder", "host", "suspend", "systemd", "treecopy",
 		"transfer", "sftpfs", "sshport")},
-	{folders: []string{"pkg/embedded"}}, // the one exception in pkg: forwards to embedded, where it was before
 	{folders: []string{"embedded"}},
 	{folders: []string{"fs", "chunkserver", "master"}, sealed: true},
 	{folders: []string{"internal/offsite"}},

@@ -111,7 +111,7 @@ var essentialTests = map[string][]string{
 	"the simulation":                 {"test/sim TestSim"},
 	"the stores of all releases": {"master/internal/state TestReleasedStores",
 		"fs TestReleasedClusters", "fs TestReleasedSyncLogs", "test/offsite TestStoredCopies"},
-	"the programs of all releases":     {"test/api TestReleases"},
+	"the programs of the last release": {"test/api TestMethods"},
 	"a takeover from the last release": {"test/handover TestOldRelease"},
 }
 

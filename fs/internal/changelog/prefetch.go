@@ -25,7 +25,7 @@ func (s *span) prefetchPath(ctx context.Context) {
 		return
 	}
 	inos := append(slices.Concat(s.parents...), s.oldFiles...)
-	snapshotfs.MetadataOf(older).BorrowNames(ctx, snapshotfs.MetadataOf(newer), inos, nil)
+	older.Metadata().BorrowNames(ctx, newer.Metadata(), inos, nil)
 }
 
 // prefetchChanges prefetches the changed inodes at both ends, and the names in their directories.
@@ -42,5 +42,5 @@ func (s *span) prefetchChanges(ctx context.Context, plan diff.Search) {
 		edited[dir] = slices.Collect(maps.Keys(names))
 	}
 	inos = append(inos, plan.ListAncestors()...)
-	snapshotfs.MetadataOf(older).BorrowNames(ctx, snapshotfs.MetadataOf(newer), inos, edited)
+	older.Metadata().BorrowNames(ctx, newer.Metadata(), inos, edited)
 }

@@ -53,7 +53,7 @@ type closedCheck struct {
 
 // checkUpToRoot checks the inode and the directories above it. It skips those that the user owned.
 func (c *closedCheck) checkUpToRoot(ctx context.Context) error {
-	db := MetadataOf(c.Snapshot)
+	db := c.Snapshot.Metadata()
 	var foreign []meta.Inode
 	for queue, i := []lcfs.Ino{c.ino}, 0; i < len(queue); i++ {
 		old, err := ops.ReadRecord(ctx, db.Peek, queue[i])
@@ -95,7 +95,7 @@ func (c *closedCheck) checkInode(ctx context.Context, old *meta.Inode) error {
 		return err
 	}
 	if now.db == nil {
-		now = laterRecord{*old, MetadataOf(c.Snapshot)}
+		now = laterRecord{*old, c.Snapshot.Metadata()}
 	}
 	if err := c.compare(ctx, old, now, own); err != nil {
 		return err
@@ -115,7 +115,7 @@ func (c *closedCheck) checkInode(ctx context.Context, old *meta.Inode) error {
 // checkSuccessor checks a file of the snapshot against the last file that has its name after the
 // snapshot with this number.
 func (c *closedCheck) checkSuccessor(ctx context.Context, old *meta.Inode, l link, after uint64) error {
-	dir, err := ops.ReadRecord(ctx, MetadataOf(c.Snapshot).Peek, l.dir)
+	dir, err := ops.ReadRecord(ctx, c.Snapshot.Metadata().Peek, l.dir)
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (c *closedCheck) compare(ctx context.Context, old *meta.Inode, now laterRec
 	if isUnchanged || now.UID == c.user.UID {
 		return nil
 	}
-	oldList, err := readAccessList(ctx, MetadataOf(c.Snapshot), old.Ino)
+	oldList, err := readAccessList(ctx, c.Snapshot.Metadata(), old.Ino)
 	if err != nil {
 		return err
 	}

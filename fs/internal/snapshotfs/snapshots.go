@@ -243,7 +243,7 @@ func (s *Snapshots) closeUnused() {
 	const most = maxOpen * fullMemory
 	room := min(cmp.Or(s.cfg.MemoryLimit, most), most) / 2
 	for at, open := range slices.Backward(s.open) {
-		room -= openBytes + MetadataOf(open).EstimateMemory()
+		room -= openBytes + open.Metadata().EstimateMemory()
 		if room < 0 && len(s.open)-at > maxOpen {
 			s.open = slices.Delete(s.open, 0, at+1)
 			return
@@ -274,13 +274,8 @@ func (s *Snapshots) newSnapshot(i *Info) *Snapshot {
 		Reader: ops.NewReader(n, s.data, func(ino lcfs.Ino) lcfs.Ino { return nodeOf(slot, ino) })}
 }
 
-// MetadataOf returns a snapshot's metadata. It is no method, as programs can reach a Snapshot.
-func MetadataOf(s *Snapshot) *metadata.DB { return s.files.Names }
-
-// Rows returns the snapshot's metadata.
-//
-// Deprecated: the result is internal to the mount. Read a snapshot with its other methods.
-func (s *Snapshot) Rows() *metadata.DB { return MetadataOf(s) }
+// Metadata returns the snapshot's metadata.
+func (s *Snapshot) Metadata() *metadata.DB { return s.files.Names }
 
 // Extents returns the extents of a file that overlap r, and the file's size, for package filedata.
 func (s *Snapshots) Extents(ctx context.Context, number lcfs.Ino, r lcfs.Range) ([]meta.Extent, int64, error) {

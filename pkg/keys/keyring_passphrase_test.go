@@ -1,10 +1,26 @@
 package keys
 
 import (
+	"crypto/ed25519"
 	"testing"
 
 	"lcfs/pkg/lcfs"
 )
+
+// addPassphrase makes a slot as programs could up to 0.6.
+func (k *Keyring) addPassphrase(root *Identity, label, passphrase string) (*Keyring, error) {
+	id, err := NewIdentity()
+	if err != nil {
+		return nil, err
+	}
+	id.Volume = k.vid
+	locked, err := encryptIdentity(id, passphrase, workFactor)
+	if err != nil {
+		return nil, err
+	}
+	return k.withSlot(root, Slot{Label: label, Rights: RightRead | RightWrite, Recipient: id.Recipient(),
+		member: [32]byte(id.member.Public().(ed25519.PublicKey)), locked: locked})
+}
 
 // TestPassphrase adds a slot for a passphrase, and opens the volume with it.
 func TestPassphrase(t *testing.T) {
@@ -12,9 +28,7 @@ func TestPassphrase(t *testing.T) {
 		t.Skip("slow")
 	}
 	id, k := newVolume(t)
-	_, err := k.AddPassphrase(id, "safe", "")
-	wantKind(t, "empty passphrase", err, lcfs.Invalid)
-	next, err := k.AddPassphrase(id, "safe", "correct horse")
+	next, err := k.addPassphrase(id, "safe", "correct horse")
 	if err != nil {
 		t.Fatal(err)
 	}
