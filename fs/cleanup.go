@@ -7,7 +7,6 @@ import (
 	"lcfs/fs/internal/aside"
 	"lcfs/fs/internal/diff"
 	"lcfs/fs/internal/edits"
-	"lcfs/fs/internal/metadata"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
 )
@@ -105,7 +104,7 @@ func (v *Volume) findOpenInodes(ctx context.Context, inos []lcfs.Ino) (map[lcfs.
 		for i, ino := range part {
 			if found.Machines[i] != 0 {
 				open[ino] = machines.Name(edits.MachineID(found.Machines[i]))
-			} else if metadata.IsOpen(v.db, ino) {
+			} else if v.db.IsOpen(ino) {
 				open[ino] = machines.Name(edits.MachineID(found.Own))
 			}
 		}

@@ -80,7 +80,7 @@ func (g *changeGate) admitChange(ctx context.Context) (context.Context, error) {
 		return ctx, nil
 	}
 	c := &fencedCall{Context: ctx, ops: g.ops}
-	ops.InitFence(g.ops, &c.fence, c)
+	g.ops.InitFence(&c.fence, c)
 	return c, c.Admit()
 }
 
@@ -95,14 +95,14 @@ func (c *fencedCall) Value(key any) any {
 // Admit implements losses.Gate.
 func (c *fencedCall) Admit() error {
 	for {
-		ends, err := ops.AwaitLockVerdict(c.Context, c.ops)
+		ends, err := c.ops.AwaitLockVerdict(c.Context)
 		switch {
 		case err != nil:
 			return err
-		case !ops.HasLostLocks(c.ops):
+		case !c.ops.HasLostLocks():
 			c.fence.Arm(ends)
 			return nil
-		case !ops.HasEndedSince(c.ops, ends):
+		case !c.ops.HasEndedSince(ends):
 			return errLockLost
 		}
 	}

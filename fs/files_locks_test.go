@@ -16,8 +16,6 @@ import (
 	"time"
 
 	"lcfs/embedded"
-	"lcfs/fs/internal/metadata"
-	"lcfs/fs/internal/ops"
 	"lcfs/internal/status"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -192,7 +190,7 @@ func (r *lockRig) sleepUntilWelcome() (release func()) {
 	r.setCut(false)
 	<-r.welcomed
 	time.Sleep(100 * time.Millisecond)
-	if len(ops.ListDoubtfulLocks(r.v.ops)) == 0 {
+	if len(r.v.ops.ListDoubtfulLocks()) == 0 {
 		r.Error("the welcome has arrived")
 	}
 	return func() { r.welcomed <- struct{}{}; time.Sleep(100 * time.Millisecond) }
@@ -465,7 +463,7 @@ func TestLockOfPendingFile(t *testing.T) {
 		must(r, r.files.Unlock(bg, r.lock))
 		a, err := r.files.Create(bg, lcfs.RootIno, "pending", 0o644, 0, Caller{})
 		must(r, err)
-		if !metadata.IsUnconfirmed(r.v.db, a.Ino) {
+		if !r.v.db.IsUnconfirmed(a.Ino) {
 			r.Fatal("the masters have confirmed the file")
 		}
 		r.takeLock("pending")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"lcfs/fs/internal/ops"
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -61,7 +60,7 @@ func (v *Volume) measureSafety(ctx context.Context, path string, maxNames int) (
 	names := 0
 	isOver := func(next lcfs.Ino) bool {
 		names++
-		if at.rows == in.db && ops.HasUnreportedLoss(v.ops, next) {
+		if at.rows == in.db && v.ops.HasUnreportedLoss(next) {
 			s.Losses++
 		}
 		s.IsPartial = names > maxNames || len(seen) > maxSafetyChunks

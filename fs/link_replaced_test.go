@@ -31,7 +31,7 @@ func testLinkReplaced(t *testing.T) {
 	}
 	link := func(ino lcfs.Ino, name string, want lcfs.Kind) {
 		t.Helper()
-		if _, err := ops.LinkForKernel(bg, linker.ops, ino, root, name); lcfs.KindOf(err) != want {
+		if _, err := linker.ops.LinkForKernel(bg, ino, root, name); lcfs.KindOf(err) != want {
 			t.Fatalf("link as %s: %v, want %v", name, err, want)
 		}
 	}
@@ -50,7 +50,7 @@ func testLinkReplaced(t *testing.T) {
 	source, replaced := lookup(), make(chan error)
 	go func() { replaced <- replace() }()
 	time.Sleep(moment)
-	_, err := ops.LinkForKernel(bg, linker.ops, source, root, "copy")
+	_, err := linker.ops.LinkForKernel(bg, source, root, "copy")
 	must(t, err)
 	promptly("the rename after a link", func() { must(t, <-replaced) })
 

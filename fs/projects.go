@@ -7,7 +7,6 @@ import (
 	"unicode/utf8"
 
 	"lcfs/fs/internal/metadata"
-	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/salvage"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/status"
@@ -63,7 +62,7 @@ func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string
 		err = v.SetProject(ctx, id, c)
 	}
 	if err == nil {
-		err = ops.CreateTop(ctx, v.ops, parent, name, mode, v.cfg.ownerMap().StoredCaller(who), id, session)
+		err = v.ops.CreateTop(ctx, parent, name, mode, v.cfg.ownerMap().StoredCaller(who), id, session)
 	}
 	if err != nil {
 		// if this fails too, the number ends with the session
@@ -123,7 +122,7 @@ func (v *Volume) DeleteProject(ctx context.Context, id lcfs.ProjectID) error {
 // other mounts have not committed yet. A further volume is itself a project, which only the
 // operator can change. Kind Unsupported: a master runs an older release.
 func (v *Volume) Projects(ctx context.Context) ([]Project, error) {
-	ops.CommitGrowth(ctx, v.ops)
+	v.ops.CommitGrowth(ctx)
 	all, err := v.session.Projects(ctx)
 	status.MarkCompression(all, v.Keyring(), v.RootIno())
 	return all, explainOldMaster(err)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/session"
 	"lcfs/pkg/lcfs"
 )
@@ -104,7 +103,7 @@ func (v *Volume) Ended(err error, renew func()) {
 		renew()
 		return
 	}
-	ops.DoubtLocks(v.ops) // first, so that no write comes between the two
+	v.ops.DoubtLocks() // first, so that no write comes between the two
 	v.data.LoseDirty(err)
 	v.rooms.Reset()
 	v.db.Reset(err, renew)
@@ -119,7 +118,7 @@ func (v *Volume) loseOpenChanges() {
 		return
 	}
 	v.data.NoteRollback()
-	if n := ops.LoseOpenChanges(v.ops); n > 0 {
+	if n := v.ops.LoseOpenChanges(); n > 0 {
 		v.cfg.Log.Error("the masters have gone back, so open files may have lost changes", "files", n)
 	}
 }

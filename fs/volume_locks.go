@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/fs/internal/ops"
 	"lcfs/internal/wait"
 	"lcfs/pkg/locks"
 	"lcfs/pkg/wire"
@@ -23,7 +22,7 @@ func (v *Volume) listDoubtfulLocks() []locks.Lock {
 	if !v.joined {
 		return nil
 	}
-	return ops.ListDoubtfulLocks(v.ops)
+	return v.ops.ListDoubtfulLocks()
 }
 
 // regainLocks implements session.Config.Regained.
@@ -31,7 +30,7 @@ func (v *Volume) regainLocks(files []locks.File) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.joined {
-		ops.RegainLocks(v.ops, files)
+		v.ops.RegainLocks(files)
 		wait.Wake(v.lockVerdicts)
 	}
 }
@@ -52,7 +51,7 @@ func (v *Volume) reportStoppedPrograms(ctx context.Context) {
 		case <-v.lockVerdicts:
 			searchedAt = time.Time{}
 		}
-		lost := ops.ListLostLocks(v.ops)
+		lost := v.ops.ListLostLocks()
 		isUpToDate := len(lost) == 0 || time.Since(searchedAt) < searchEvery
 		if len(lost) == lostBefore && isUpToDate {
 			continue

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/fs/internal/metadata"
-	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/internal/wait"
@@ -50,7 +48,7 @@ func (v *Volume) guardStoresOfSession() (collect func()) {
 // released its lost locks. If the volume closes first, the guard stays.
 func (v *Volume) guardStores(kernel pageCache, since int64) (collect func()) {
 	inos := slices.DeleteFunc(kernel.ListMappable(), func(ino lcfs.Ino) bool {
-		return metadata.EndsWithSession(v.db, ino)
+		return v.db.EndsWithSession(ino)
 	})
 	record := v.shared.Put(handover.Guard, nil, uint64(since))
 	end := v.data.GuardStores(inos, since)
@@ -104,7 +102,7 @@ func (v *Volume) endGuardInBackground(record handover.Record, end func(context.C
 // awaitLockVerdict waits also while the masters refuse the mount, as they may accept it again.
 func (v *Volume) awaitLockVerdict(ctx context.Context) error {
 	for {
-		if _, err := ops.AwaitLockVerdict(ctx, v.ops); err == nil {
+		if _, err := v.ops.AwaitLockVerdict(ctx); err == nil {
 			return nil
 		}
 		if err := wait.Sleep(ctx, releasePause); err != nil {
@@ -128,7 +126,7 @@ func (v *Volume) endGuardsAtRelease(ctx context.Context, kernel pageCache, stopp
 			return err
 		}
 		for who, guards := range stopped {
-			if ops.MayHaveLostLock(v.ops, who) {
+			if v.ops.MayHaveLostLock(who) {
 				continue
 			}
 			if err := endGuards(ctx, kernel, guards...); err != nil {

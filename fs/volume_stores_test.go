@@ -32,7 +32,7 @@ func testGuardedStores(t *testing.T) {
 	store := func(when string, want lcfs.Kind) {
 		t.Helper()
 		time.Sleep(time.Second)
-		must(t, ops.WriteMapped(bg, v.ops, mine, 0, []byte("stored")))
+		must(t, v.ops.WriteMapped(bg, mine, 0, []byte("stored")))
 		if err := v.ops.FsyncFile(bg, mine); lcfs.KindOf(err) != want {
 			t.Errorf("a page %s: %v, want %v", when, err, want)
 		}
@@ -86,10 +86,10 @@ func TestStoresOutliveSession(t *testing.T) {
 				must(l, err)
 				l.setCut(true)
 				since, synced := l.v.db.Now(), make(chan error)
-				must(l, ops.WriteMapped(bg, l.v.ops, f.file, 0, []byte("STOred")))
+				must(l, l.v.ops.WriteMapped(bg, f.file, 0, []byte("STOred")))
 				go func() { synced <- l.v.ops.FsyncFile(bg, f.file) }()
 				time.Sleep(time.Second)
-				must(l, ops.WriteMapped(bg, l.v.ops, f.file, 3, []byte("RED")))
+				must(l, l.v.ops.WriteMapped(bg, f.file, 3, []byte("RED")))
 				other := openVolume(l, l.office) // ends the session
 				defer other.Close(bg)
 				must(l, c.change(other.Root(bg)))

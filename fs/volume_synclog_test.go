@@ -172,7 +172,7 @@ func TestReplayKeepsLaterChanges(t *testing.T) {
 		}, "NEW"},
 		"large write": {func(l *localVolume, f *Handle) { l.write(f, 0, large) }, large},
 		"mapped page": {func(l *localVolume, f *Handle) {
-			must(l, ops.WriteMapped(bg, l.v.ops, f.file, 0, []byte("NEW")))
+			must(l, l.v.ops.WriteMapped(bg, f.file, 0, []byte("NEW")))
 		}, "NEW"},
 		"background flush": {func(l *localVolume, f *Handle) {
 			time.Sleep(time.Second)

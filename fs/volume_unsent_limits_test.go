@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"lcfs/fs/internal/ops"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/test/harness"
@@ -24,10 +23,10 @@ func (l *laptop) cutOffWithStores() (content string) {
 	f, err := l.root.Create("map")
 	must(l, errors.Join(err, l.v.Sync(bg)))
 	l.setCut(true)
-	ops.HurryStores(l.v.ops)
+	l.v.ops.HurryStores()
 	pages, written := strings.Repeat("x", 1<<20), make(chan error, 14)
 	for i := range int64(cap(written)) {
-		go func() { written <- ops.WriteMapped(bg, l.v.ops, f.file, i<<20, []byte(pages)) }()
+		go func() { written <- l.v.ops.WriteMapped(bg, f.file, i<<20, []byte(pages)) }()
 		harness.Await(l, "the write-back", func() bool { return len(written) > 0 })
 		must(l, <-written)
 	}

@@ -17,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/fs/internal/ops"
 	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
@@ -266,11 +265,11 @@ func TestUnsentStores(t *testing.T) {
 			err = l.v.ops.Write(brief, large.file, off, make([]byte, 1<<20))
 		}
 		written := make(chan error, 1)
-		go func() { written <- ops.WriteMapped(bg, l.v.ops, f.file, 0, []byte("new")) }()
+		go func() { written <- l.v.ops.WriteMapped(bg, f.file, 0, []byte("new")) }()
 		if time.Sleep(time.Second); len(written) > 0 {
 			l.Error("the pages do not wait")
 		}
-		ops.HurryStores(l.v.ops)
+		l.v.ops.HurryStores()
 		harness.Await(l, "the write-back", func() bool { return len(written) > 0 })
 		must(l, <-written)
 		l.shutDownOffline("large", "p/map")

@@ -8,7 +8,6 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"lcfs/fs/internal/ops"
 	"lcfs/internal/wait"
 	"lcfs/pkg/tally"
 )
@@ -36,7 +35,7 @@ func (fs *filesystem) noteArrival(r *request) {
 	o := &r.conn.closes
 	if r.opcode == opRelease {
 		if h := fs.files.handles.get(argsOf[fuse.ReleaseIn](r).Fh); h.Ino != 0 && !h.reads {
-			ops.NoteClose(fs.vol, h.Ino)
+			fs.vol.NoteClose(h.Ino)
 		}
 		o.releases.Add(1)
 		o.surplus.Store(min(o.surplus.Load()+1, maxBackground))
@@ -49,7 +48,7 @@ func (fs *filesystem) noteArrival(r *request) {
 // awaitClosesBeforeChange waits, if r is a change, until the volume has heard of each close that
 // had returned before the program made the request.
 func (fs *filesystem) awaitClosesBeforeChange(r *request) {
-	if !r.isChange() || !ops.MayAwaitClose(fs.vol) {
+	if !r.isChange() || !fs.vol.MayAwaitClose() {
 		return
 	}
 	o := &r.conn.closes

@@ -50,7 +50,7 @@ type conn struct {
 	mostReaders     int // each has two buffers
 
 	interruptionOf func(thread uint32) caller.Interruption
-	keepLocks      func(lcfs.Ino) // see ops.KeepLocksUntilDecided
+	keepLocks      func(lcfs.Ino) // see ops.Volume.KeepLocksUntilDecided
 
 	running sync.WaitGroup
 	ended   chan struct{} // closed when all goroutines have ended

@@ -92,7 +92,7 @@ func (c *cutOff) lastState() (*topState, *wire.StatFSReply) {
 // readTop returns the current attributes of the top, and keeps its state.
 func (c *cutOff) readTop(ctx context.Context, conn *conn) (ops.Attr, error) {
 	read := c.reads.Add(1)
-	a, xattrs, err := ops.GetAttrAndXattrs(ctx, c.vol, conn.top, isKeptXattr)
+	a, xattrs, err := c.vol.GetAttrAndXattrs(ctx, conn.top, isKeptXattr)
 	if lcfs.KindOf(err) == lcfs.Corrupt { // damaged extended attributes must not block all paths
 		xattrs = nil
 		a, err = c.vol.GetAttr(ctx, conn.top)

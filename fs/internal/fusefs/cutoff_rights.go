@@ -6,7 +6,6 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 )
 
@@ -167,7 +166,7 @@ func (c *cutOff) prepareOpen(r *request) (project lcfs.ProjectID, assumed uint64
 			return top.attr.Project(), c.assumedRights()
 		}
 	}
-	return ops.FindProject(r.call, c.vol, r.ino()), 0
+	return c.vol.FindProject(r.call, r.ino()), 0
 }
 
 // confirmListing is like confirmRights, for a handle that the kernel may have opened with assumed

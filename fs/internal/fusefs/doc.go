@@ -9,7 +9,7 @@
 // "latest" leads different programs to different snapshots (snapshot_latest.go). An inode that
 // loses its last name stays until its FORGET, because programs may use it without a handle
 // (kernelcache_removed.go). A request may also change an inode that another mount has replaced
-// since the lookup (ops.ChangeEvenIfReplaced). A link starts over instead (ops.LinkForKernel).
+// since the lookup (ops.Volume.ChangeEvenIfReplaced). A link starts over instead (ops.Volume.LinkForKernel).
 //
 // The kernel checks permissions (default_permissions), and its writeback cache is off
 // (docs/internals/adr/0006). The kernel may cache metadata only as long as the mount trusts its
@@ -90,7 +90,7 @@
 // the leases of other mounts. The kernel also checks permissions with these answers, so each
 // request that such a check admits waits until the mount has confirmed the rights
 // (cutoff_rights.go). SYNCFS gives up, too, because every sync(2) on the machine waits for it
-// (ops.SyncFS).
+// (ops.Volume.SyncFS).
 //
 // # Other users
 //
@@ -162,7 +162,7 @@
 //
 //	danger                                     rule
 //	the handler undoes later calls             it begins no further change, and repeats none
-//	the next lock holder misses the change     unlocks wait; see ops.KeepLocksUntilDecided
+//	the next lock holder misses the change     unlocks wait; see ops.Volume.KeepLocksUntilDecided
 //	an append lands after a truncation         truncations and appends wait for it
 //	the kernel never releases a new handle     discardAnswer closes it
 //	the kernel has another size or other       discardAnswer doubts the kernel's cache

@@ -1,7 +1,6 @@
 package fusefs
 
 import (
-	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 )
 
@@ -18,14 +17,14 @@ import (
 func (s *Server) releaseUnusedInodes() {
 	if s.serving.TryRLock() {
 		defer s.serving.RUnlock()
-		ops.ReviewKernelHolds(s.fs.vol, s.conn.isInUse)
+		s.fs.vol.ReviewKernelHolds(s.conn.isInUse)
 	}
 }
 
 // releaseInodesAtEnd waits for the end of the mount, at which the kernel sends no FORGET.
 func (s *Server) releaseInodesAtEnd() {
 	<-s.conn.lost
-	ops.EndKernelHolds(s.fs.vol)
+	s.fs.vol.EndKernelHolds()
 }
 
 // isInUse reports whether a program still uses a removed inode. It first has the kernel drop the

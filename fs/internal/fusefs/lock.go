@@ -43,7 +43,7 @@ func (f *fileLocks) testLock(r *request) (*locks.Lock, error) {
 	if conflict {
 		r.awaitCloses()
 	}
-	return ops.TestLockForKernel(r.call, f.vol, l)
+	return f.vol.TestLockForKernel(r.call, l)
 }
 
 func (f *fileLocks) getlk(r *request) error {
@@ -106,7 +106,7 @@ func (f *fileLocks) takeLock(r *request, l locks.Lock, wait bool) error {
 	if conflict && !wait {
 		r.awaitCloses()
 	}
-	a, err := ops.LockAndStat(r.call, f.vol, l, wait)
+	a, err := f.vol.LockAndStat(r.call, l, wait)
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func (f *fileLocks) admitRequest(r *request) error {
 		return nil
 	}
 	r.gate = lockGate{f, r}
-	ops.InitFence(f.vol, &r.fence, &r.gate)
+	f.vol.InitFence(&r.fence, &r.gate)
 	return r.gate.Admit()
 }
 
@@ -77,7 +77,7 @@ func (r *request) targetIno() lcfs.Ino {
 func (g *lockGate) Admit() error {
 	f, r := g.locks, g.request
 	for isLastTry := false; ; isLastTry = true {
-		ends, err := ops.AwaitLockVerdict(r.call, f.vol)
+		ends, err := f.vol.AwaitLockVerdict(r.call)
 		if err != nil {
 			return err
 		}
@@ -86,23 +86,23 @@ func (g *lockGate) Admit() error {
 		case !isStopped:
 			r.fence.Arm(ends)
 			return nil
-		case ops.HasEndedSince(f.vol, ends): // the lock may yet come back
+		case f.vol.HasEndedSince(ends): // the lock may yet come back
 		case isLastTry:
 			return unix.EIO
 		}
 		// the lock's owner may just have closed the file
 		r.awaitCloses()
-		f.owners.releaseClosedOwners(r.call, func(ino lcfs.Ino) bool { return ops.IsUnderLostLock(f.vol, ino) })
+		f.owners.releaseClosedOwners(r.call, func(ino lcfs.Ino) bool { return f.vol.IsUnderLostLock(ino) })
 	}
 }
 
 // reliesOnLostLock reports whether a request is about a file with a lost lock, or comes from a
 // program that has such a file open, or from that program's descendants.
 func (f *fileLocks) reliesOnLostLock(r *request, ends uint64) bool {
-	if !ops.HasLostLocks(f.vol) {
+	if !f.vol.HasLostLocks() {
 		return false
 	}
-	isLost := func(ino lcfs.Ino) bool { return ops.IsUnderLostLock(f.vol, ino) }
+	isLost := func(ino lcfs.Ino) bool { return f.vol.IsUnderLostLock(ino) }
 	if isLost(r.ino()) || isLost(r.targetIno()) {
 		return true
 	}
@@ -120,14 +120,14 @@ func (f *fileLocks) reliesOnLostLock(r *request, ends uint64) bool {
 	if known&isHiddenBit == 0 {
 		return false
 	}
-	project := ops.FindProject(r.call, f.vol, r.targetIno())
-	return ops.MayHaveLostLock(f.vol, shares.Party{Project: project, User: f.handles.senders.findUser(r)})
+	project := f.vol.FindProject(r.call, r.targetIno())
+	return f.vol.MayHaveLostLock(shares.Party{Project: project, User: f.handles.senders.findUser(r)})
 }
 
 // hasLostLockOf reports whether one of these processes has taken a lock that is lost.
 func (f *fileLocks) hasLostLockOf(pids []uint32) bool {
 	isTheirs := func(l locks.Lock) bool { return l.PID != 0 && slices.Contains(pids, l.PID) }
-	return len(pids) > 0 && slices.ContainsFunc(ops.ListLostLocks(f.vol), isTheirs)
+	return len(pids) > 0 && slices.ContainsFunc(f.vol.ListLostLocks(), isTheirs)
 }
 
 // ListStoppedPrograms returns the programs that have the files of these lost locks open. If /proc
@@ -168,7 +168,7 @@ func (s *Server) GuardStoppedMappings(lostAt int64, guard func(lcfs.Ino) (end fu
 	guards := map[shares.Party][]func(){}
 	for fh, f := range files {
 		isOldMapping := f.maps && ops.OpenTime(f.File) <= lostAt
-		if isOldMapping && ops.MayHaveLostLock(s.fs.vol, f.party) {
+		if isOldMapping && s.fs.vol.MayHaveLostLock(f.party) {
 			end := sync.OnceFunc(guard(f.Ino))
 			guards[f.party] = append(guards[f.party], end)
 			h.callAtClose(fh, end)

@@ -26,7 +26,7 @@ func (fs *filesystem) getattr(r *request) error {
 		return err
 	}
 	// With fs.protected_hardlinks, link asks for its source's attributes. For a file without a name
-	// it would fail at once, and ops.LinkForKernel could not have the source looked up again.
+	// it would fail at once, and ops.Volume.LinkForKernel could not have the source looked up again.
 	// Temporary files, which are open for reading and writing, are spared the look into /proc.
 	if !forRead && ops.IsRemovedFile(&a) && !fs.files.handles.isMappable(a.Ino) && caller.IsLinking(r.thread) {
 		a.Nlink, a.Trust = 1, 0
@@ -114,7 +114,7 @@ func (fs *filesystem) setattr(r *request) error {
 	c.Mtime = timeToSet(in, fuse.FATTR_MTIME, fuse.FATTR_MTIME_NOW, in.Mtime, in.Mtimensec)
 	c.DropPrivileges = in.Valid&fuse.FATTR_KILL_SUIDGID != 0
 	var a ops.Attr
-	err := ops.ChangeEvenIfReplaced(r.call, fs.vol, r.ino(), func() (err error) {
+	err := fs.vol.ChangeEvenIfReplaced(r.call, r.ino(), func() (err error) {
 		a, err = fs.vol.SetAttr(r.call, r.ino(), c)
 		return err
 	})
@@ -214,7 +214,7 @@ func (fs *filesystem) removexattr(r *request) error {
 // changeXattr runs a change of extended attributes, which also changes the inode's other
 // attributes.
 func (fs *filesystem) changeXattr(r *request, change func() error) error {
-	err := ops.ChangeEvenIfReplaced(r.call, fs.vol, r.ino(), change)
+	err := fs.vol.ChangeEvenIfReplaced(r.call, r.ino(), change)
 	if err == nil {
 		r.noteChange(false)
 		r.noteChange(true, r.ino())

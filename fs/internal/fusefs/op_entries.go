@@ -34,7 +34,7 @@ func (fs *filesystem) lookup(r *request) error {
 	}
 	a, err := fs.vol.Lookup(r.call, r.ino(), name)
 	if err == nil {
-		ops.NoteName(fs.vol, name, a.Ino)
+		fs.vol.NoteName(name, a.Ino)
 	} else if lcfs.KindOf(err) == lcfs.NotFound {
 		if ok, err := fs.lookupSnapshotsDir(r, name); ok {
 			return err
@@ -128,9 +128,9 @@ func (fs *filesystem) link(r *request) error {
 	if err := fs.refuseReservedName(r, name); err != nil {
 		return err
 	}
-	a, err := ops.LinkForKernel(r.call, fs.vol, file, r.ino(), name)
+	a, err := fs.vol.LinkForKernel(r.call, file, r.ino(), name)
 	if err == nil {
-		ops.ReleaseForKernel(fs.vol, file)
+		fs.vol.ReleaseForKernel(file)
 	}
 	return fs.answerNewName(r, &a, err)
 }

@@ -31,7 +31,7 @@ func (f *files) create(r *request) error {
 	a, file, err := f.vol.CreateFile(r.call, r.ino(), name, meta.TypeFile|in.Mode&0o7777,
 		r.callerWithUmask(in.Umask), in.Flags&unix.O_APPEND != 0)
 	if err == nil {
-		ops.NoteName(f.vol, name, a.Ino)
+		f.vol.NoteName(name, a.Ino)
 	}
 	if lcfs.KindOf(err) == lcfs.Exist && in.Flags&unix.O_EXCL == 0 {
 		return unix.ESTALE // the file was just created: the kernel looks the name up again and opens it
@@ -59,7 +59,7 @@ func (f *files) admitCreate(r *request) error {
 	if r.mayBeDone || !f.handles.areHandlesScarce() {
 		return nil
 	}
-	return f.handles.admitOpen(r, ops.FindProject(r.call, f.vol, r.ino()))
+	return f.handles.admitOpen(r, f.vol.FindProject(r.call, r.ino()))
 }
 
 // answerCreate answers with a new file that is open.
@@ -168,7 +168,7 @@ func (f *files) writeBytes(r *request, in *fuse.WriteIn) (uint32, error) {
 	n := len(p)
 	write := func() (err error) {
 		if mapped {
-			return ops.WriteMapped(r.call, f.vol, file, int64(in.Offset), p)
+			return f.vol.WriteMapped(r.call, file, int64(in.Offset), p)
 		}
 		n, err = f.vol.WriteSome(r.call, file, int64(in.Offset), p)
 		return err
@@ -215,7 +215,7 @@ func (f *files) keepsSetID(r *request, ino lcfs.Ino) bool {
 	if uid, ok := r.senderUID(); !ok || uid != 0 {
 		return false
 	}
-	return !r.conn.idmapped || !ops.MayBeSetID(r.call, f.vol, ino) || !caller.ActsForOthers(r.thread)
+	return !r.conn.idmapped || !f.vol.MayBeSetID(r.call, ino) || !caller.ActsForOthers(r.thread)
 }
 
 // flush comes at each close of a descriptor, unless the handle has FOPEN_NOFLUSH.
@@ -252,7 +252,7 @@ func (f *files) closeHandle(r *request, fh uint64, ino lcfs.Ino) error {
 	f.vol.Mapped(r.call, ino)
 	h.record.Drop()
 	if h.reads {
-		ops.ReleaseReader(f.vol, ino)
+		f.vol.ReleaseReader(ino)
 	} else {
 		f.vol.Release(ino)
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 )
 
@@ -31,7 +30,7 @@ func (fs *filesystem) ioctl(r *request) error {
 }
 
 // syncfs handles sync(2) and syncfs(2). The kernel has written back all dirty mappings before.
-func (fs *filesystem) syncfs(r *request) error { return ops.SyncFS(r.call, fs.vol, fs.trust) }
+func (fs *filesystem) syncfs(r *request) error { return fs.vol.SyncFS(r.call, fs.trust) }
 
 // Sync makes all changes durable in the mount that contains path. Kind Unsupported: path is in no
 // lcfs mount, or the mount runs an older release.

@@ -73,7 +73,7 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 		in := open[unique]
 		in.note = cfg.Shared.Note(unique)
 		if in.held.Ino, _ = in.note.Change(); in.held.Ino != 0 {
-			ops.Reopen(vol, &in.held)
+			vol.Reopen(&in.held)
 		}
 		if h := in.header(); h.Opcode == opRelease || h.Opcode == opReleaseDir {
 			// the handle may be gone already, and no other may get its number
@@ -83,7 +83,7 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 	}
 	cfg.Shared.EndNotes(isOpen)
 	handles.inherit(vol, isOpen)
-	ops.KeepLostLocks(vol, s.fs.owners.inherit())
+	vol.KeepLostLocks(s.fs.owners.inherit())
 	s.fs.latest.inherit()
 	s.fs.cutOff.inherit()
 	return s, nil
@@ -235,7 +235,7 @@ func (s *Server) runInherited(in *inheritedRequest, waits chan struct{}, do func
 		_ = r.guard.BeginChange() // a new call is not interrupted
 	}
 	c.readers.Add(1) // conn.beginWait takes the request for a reader's
-	if settled := ops.Settled(s.fs.vol); settled != nil && r.mayBeDone {
+	if settled := s.fs.vol.Settled(); settled != nil && r.mayBeDone {
 		r.Done()
 		select {
 		case <-settled:

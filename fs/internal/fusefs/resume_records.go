@@ -73,10 +73,10 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 			if rest := r.Body()[copy(f.FID[:], r.Body()):]; len(rest) >= 8 {
 				ops.SetOpenTime(&f.File, int64(binary.BigEndian.Uint64(rest)))
 			}
-			if ops.Reopen(vol, &f.File); f.reads {
+			if vol.Reopen(&f.File); f.reads {
 				f.Heard.Reads()
 			} else {
-				ops.AssumeWritten(vol, f.File)
+				vol.AssumeWritten(f.File)
 			}
 			h.insertFile(fh, f)
 			opened[ino] = true
@@ -84,7 +84,7 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 			h.dirs[fh] = &dirHandle{File: ops.File{Ino: ino}, party: party, record: r}
 			h.pool.Add(party, 1)
 		default:
-			h.dirs[fh] = &dirHandle{File: ops.ReopenDir(vol, ino), keeps: flags&isKeeping != 0, party: party,
+			h.dirs[fh] = &dirHandle{File: vol.ReopenDir(ino), keeps: flags&isKeeping != 0, party: party,
 				record: r}
 			h.pool.Add(party, 1)
 			if body := r.Body(); len(body) >= 8 {

@@ -141,7 +141,7 @@ func (fs *filesystem) forgetNode(node lcfs.Ino, lookups uint64) {
 		fs.snapshots.Forget(node, lookups)
 	} else {
 		fs.places.noteForget(node)
-		ops.ReleaseForKernel(fs.live, node)
+		fs.live.ReleaseForKernel(node)
 	}
 }
 

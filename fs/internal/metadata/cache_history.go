@@ -43,7 +43,7 @@ func (v *DB) ReportVersion(ino lcfs.Ino) (cached bool) {
 
 // EndsWithSession reports whether a cached inode has no name, or none that the masters have
 // confirmed.
-func EndsWithSession(v *DB, ino lcfs.Ino) bool {
+func (v *DB) EndsWithSession(ino lcfs.Ino) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	n := v.nodes[ino]
@@ -51,7 +51,7 @@ func EndsWithSession(v *DB, ino lcfs.Ino) bool {
 }
 
 // IsUnconfirmed reports whether the masters have yet to confirm the creation of a cached inode.
-func IsUnconfirmed(v *DB, ino lcfs.Ino) bool {
+func (v *DB) IsUnconfirmed(ino lcfs.Ino) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	n := v.nodes[ino]

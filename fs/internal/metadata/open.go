@@ -173,7 +173,7 @@ func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 }
 
 // IsOpen reports whether this mount has a handle on an inode.
-func IsOpen(v *DB, ino lcfs.Ino) bool {
+func (v *DB) IsOpen(ino lcfs.Ino) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.opens.handleCount(ino) > 0

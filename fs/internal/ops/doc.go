@@ -10,8 +10,7 @@
 // when it is committed), heldLocks and defragmenter. Volume's own methods change names, attributes
 // and sizes.
 //
-// Package salvage shares the functions Move, Touch, ReadRecord, ReadExtents and Span. They are not
-// methods, because package fs exports every method of Volume. The same holds for SyncFS.
+// Package salvage shares the functions Move, Touch, ReadRecord, ReadExtents and Span.
 //
 // The masters decide about locks. If programs often lock a file that no other mount locks,
 // heldLocks gets a lease and decides locally (lock_lease.go). Package locks has the rules.

@@ -104,11 +104,11 @@ func (o *openFiles) Mapped(ctx context.Context, ino lcfs.Ino) {
 }
 
 // MayAwaitClose reports whether a change may have to wait for a file that is being closed.
-func MayAwaitClose(v *Volume) bool { return v.data.HasPendingBytes() }
+func (v *Volume) MayAwaitClose() bool { return v.data.HasPendingBytes() }
 
 // NoteClose tells the volume early that a writer has closed a file, if the Release may have to
 // wait.
-func NoteClose(v *Volume, ino lcfs.Ino) { v.data.NoteClose(ino) }
+func (v *Volume) NoteClose(ino lcfs.Ino) { v.data.NoteClose(ino) }
 
 // Release closes a file that Open, CreateFile or Tmpfile has opened. No later change overtakes its
 // bytes. If the file was truncated, they begin to leave at once.
@@ -123,7 +123,7 @@ func (o *openFiles) Release(ino lcfs.Ino) {
 
 // ReleaseReader is Release for a handle that cannot write. It sends no bytes, or a program that
 // polls a log would cut the log into small extents.
-func ReleaseReader(v *Volume, ino lcfs.Ino) {
+func (v *Volume) ReleaseReader(ino lcfs.Ino) {
 	v.losses.Close(ino)
 	v.releaseHandle(ino)
 }
@@ -335,8 +335,8 @@ func (o *openFiles) logOrCommit(ctx context.Context, f File) error {
 
 // LoseOpenChanges records a loss of each open file that programs have changed or may write, after
 // the masters have gone back. It returns the number of these files.
-func LoseOpenChanges(v *Volume) int {
-	RegainLocks(v, nil) // the files have changed under the locks
+func (v *Volume) LoseOpenChanges() int {
+	v.RegainLocks(nil) // the files have changed under the locks
 	return v.losses.LoseOpenChanges(lcfs.WithRemedy(errors.New("the masters have gone back while the file was open"),
 		"write it again"))
 }

@@ -11,13 +11,13 @@ import (
 
 // HurryStores makes WriteMapped wait no longer for the servers, now and from now on. A mount calls
 // it if it has to end, as the kernel's pages are lost then.
-func HurryStores(v *Volume) { v.hurryStores() }
+func (v *Volume) HurryStores() { v.hurryStores() }
 
 // WriteMapped is like Write, for pages that a program has changed through a mapping. The program
 // takes these bytes for accepted, and the kernel does not send them again. So they may overdraw the
 // quotas, and wait in memory on a full cluster. WriteMapped reports no earlier loss, and a refusal
 // counts as a loss of the file.
-func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) error {
+func (v *Volume) WriteMapped(ctx context.Context, f File, off int64, p []byte) error {
 	v.losses.NoteChange(f.Ino)
 	patient := &eitherContext{Context: ctx, other: v.storesMayWait}
 	defer patient.release()

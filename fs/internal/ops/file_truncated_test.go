@@ -81,14 +81,14 @@ func TestTruncatedLeavesAtClose(t *testing.T) {
 		}},
 		"opened by the previous process": {true, func(r rewrite) {
 			f := ops.File{Ino: r.ino, FID: r.attr(r.t, r.ino).FID}
-			ops.Reopen(r.Volume, &f)
+			r.Volume.Reopen(&f)
 			r.writeAndClose(f)
 		}},
 		"closed only by a reader": {false, func(r rewrite) {
 			f := r.open()
 			r.truncate(0)
 			must(r.t, r.Write(bg, f, 0, []byte("new")))
-			ops.ReleaseReader(r.Volume, r.open().Ino)
+			r.Volume.ReleaseReader(r.open().Ino)
 		}},
 		"not truncated":   {false, func(r rewrite) { r.writeAndClose(r.open()) }},
 		"extended":        {false, func(r rewrite) { f := r.open(); r.truncate(100); r.writeAndClose(f) }},

@@ -74,7 +74,7 @@ func (v *Volume) StatFSOf(ctx context.Context, ino lcfs.Ino) (*wire.StatFSReply,
 	if err != nil || id == 0 {
 		return v.StatFS(ctx)
 	}
-	CommitGrowth(ctx, v)
+	v.CommitGrowth(ctx)
 	room, err := v.master.StatProject(ctx, id)
 	if err == nil {
 		v.space.lastOf.Store(id, room)
@@ -95,14 +95,14 @@ func (v *Volume) mayChangeDespite(ino lcfs.Ino, flushed error) bool {
 }
 
 // HasUnreportedLoss reports whether an inode has lost a change that no call has reported yet.
-func HasUnreportedLoss(v *Volume, ino lcfs.Ino) bool { return v.losses.UnreportedLoss(ino) != nil }
+func (v *Volume) HasUnreportedLoss(ino lcfs.Ino) bool { return v.losses.UnreportedLoss(ino) != nil }
 
 // countWithin is how long a report on projects waits for the mount's pending changes.
 const countWithin = time.Second
 
 // CommitGrowth commits the pending changes by which this mount has grown projects, so that the
 // masters' totals include them. It gives up after countWithin.
-func CommitGrowth(ctx context.Context, v *Volume) {
+func (v *Volume) CommitGrowth(ctx context.Context) {
 	if v.quotas.rooms == nil {
 		return
 	}

@@ -11,13 +11,13 @@ import (
 
 // ShareLocks makes v record its locks in shared, and takes over the locks of the previous process,
 // if there was one. Call it before any other use of v.
-func ShareLocks(v *Volume, shared *handover.Memory) {
+func (v *Volume) ShareLocks(shared *handover.Memory) {
 	v.heldLocks.table.inherit(shared, handover.Lock)
 	v.lost.inherit(shared)
 }
 
 // KeepPromises begins to keep the promises of the previous process.
-func KeepPromises(v *Volume, promises []*metadata.Promise) {
+func (v *Volume) KeepPromises(promises []*metadata.Promise) {
 	for _, p := range promises {
 		go v.keepPromise(p)
 	}
@@ -25,7 +25,7 @@ func KeepPromises(v *Volume, promises []*metadata.Promise) {
 
 // InheritOpens takes over the rest of what the previous process knew of its open files. Call it
 // after each Reopen, and before the session says hello.
-func InheritOpens(v *Volume) {
+func (v *Volume) InheritOpens() {
 	held := v.db.InheritOpens(func(ino lcfs.Ino) bool { return v.data.PendingBytes(ino) > 0 })
 	if len(held) == 0 {
 		return
@@ -40,11 +40,11 @@ func InheritOpens(v *Volume) {
 
 // Settled returns a channel that is closed once the notes of inherited requests are final. It is
 // nil if they are.
-func Settled(v *Volume) <-chan struct{} { return v.db.TakeoverSettled() }
+func (v *Volume) Settled() <-chan struct{} { return v.db.TakeoverSettled() }
 
 // Reopen opens a file that the previous process had open, without a request to the masters. It
 // fills in f.Heard. Call it before the session says hello. The file needs a Release.
-func Reopen(v *Volume, f *File) {
+func (v *Volume) Reopen(f *File) {
 	v.db.Reopen(f.Ino, f.FID)
 	f.Heard, f.late = v.losses.Reopen(f.Ino), &lateProject{}
 	v.truncated.add(f.Ino) // no record says whether it was
@@ -57,13 +57,13 @@ func OpenTime(f File) int64 { return f.opened }
 func SetOpenTime(f *File, at int64) { f.opened = at }
 
 // AssumeWritten makes a reopened file count as written, because no record says whether it was.
-func AssumeWritten(v *Volume, f File) {
+func (v *Volume) AssumeWritten(f File) {
 	v.losses.NoteChange(f.Ino)
 	f.Heard.AssumeWritten()
 }
 
 // ReopenDir opens a directory that the previous process had open. It needs a CloseDir.
-func ReopenDir(v *Volume, ino lcfs.Ino) File { return File{Ino: ino, Heard: v.losses.Reopen(ino)} }
+func (v *Volume) ReopenDir(ino lcfs.Ino) File { return File{Ino: ino, Heard: v.losses.Reopen(ino)} }
 
 // inheritedChange reports whether the previous process has made the change of this request, and to
 // which inode. The operation then answers from the present state.

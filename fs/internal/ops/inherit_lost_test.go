@@ -103,7 +103,7 @@ func testSalvageInherited(t *testing.T, built bool, end func(*process, *testing.
 	// The files do not count as closed, or later changes would wait for the masters.
 	write := func(ino lcfs.Ino, off int64, text string) {
 		must(t, m.Write(bg, m.openFile(t, ino), off, []byte(text)))
-		ops.ReleaseReader(m.Volume, ino)
+		m.Volume.ReleaseReader(ino)
 	}
 	step := func(_ any, err error) {
 		if must(t, err); built {

@@ -73,7 +73,7 @@ func (w *world) startProcess(t *testing.T, conn *fakemaster.Conn, memory handove
 		Meta:   ops.ExtentStore{Names: p.names, BlockSize: lcfs.BlockSize, Written: written, Fragmented: fragmented},
 		Chunks: chunkio.Config{Master: w.cluster, Servers: chunktest.Data{Cluster: w.cluster}, Keys: w.cluster.Keys}})
 	p.vol = ops.New(p.names, p.data, master{w.locker, &w.isFull}, written, fragmented, lost, log)
-	ops.ShareLocks(p.vol, memory.Memory)
+	p.vol.ShareLocks(memory.Memory)
 	p.keeper.Connect(p.names, p.data)
 	must(t, p.data.Inherit())
 	_, err := p.names.Inherit(func(cmd *wire.Command, done func(*wire.Result, error)) {
@@ -98,7 +98,7 @@ func (p *process) dieAndRestart(t *testing.T, w *world, built bool) *process {
 	if writes, _, _ := p.data.Memory(); writes > 0 { // package filedata tests the takeover of data
 		must(t, p.vol.Persist(bg))
 	}
-	if settled := ops.Settled(p.vol); settled != nil {
+	if settled := p.vol.Settled(); settled != nil {
 		<-settled
 	}
 	p.withNamesLocked(func() { p.dying = true })
@@ -134,7 +134,7 @@ func TestInheritChanges(t *testing.T) {
 		}
 		if rnd.IntN(8) == 0 {
 			p = p.dieAndRestart(t, w, rnd.IntN(3) == 0)
-			if vols[0] = p.vol; ops.Settled(p.vol) != nil {
+			if vols[0] = p.vol; p.vol.Settled() != nil {
 				inherited++
 			}
 		}
@@ -166,8 +166,8 @@ func testInheritDoubt(t *testing.T) {
 	must(t, other.Unlink(bg, root, "f")) // the masters keep the file, as if the mount were back already
 	p = p.dieAndRestart(t, w, false)
 	defer p.stop()
-	ops.Reopen(p.vol, &f)
-	ops.InheritOpens(p.vol)
+	p.vol.Reopen(&f)
+	p.vol.InheritOpens()
 	_, err = p.vol.GetAttr(bg, f.Ino)
 	wantKind(t, "stat what was removed meanwhile", err, lcfs.Stale)
 	p.vol.Release(f.Ino)
@@ -247,8 +247,8 @@ func testInheritLostLocks(t *testing.T) {
 	p.vol.LoseLocks()
 	for _, isOpen := range []bool{true, true, false} {
 		p = p.dieAndRestart(t, w, false)
-		ops.KeepLostLocks(p.vol, map[lcfs.Ino]map[uint64]bool{root: {1: isOpen, 2: true}})
-		if ops.HasLostLocks(p.vol) != isOpen {
+		p.vol.KeepLostLocks(map[lcfs.Ino]map[uint64]bool{root: {1: isOpen, 2: true}})
+		if p.vol.HasLostLocks() != isOpen {
 			t.Errorf("the owner has the file open: %v; it has a lost lock: %v", isOpen, !isOpen)
 		}
 	}

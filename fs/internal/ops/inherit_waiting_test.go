@@ -65,7 +65,7 @@ func newWaitingStores(t *testing.T, beforeStore func(*waitingStores)) *waitingSt
 	s.full.Store(true)
 	f := s.asMount().openFile(t, s.ino)
 	beforeStore(s)
-	must(t, ops.WriteMapped(bg, s.vol, f, 0, []byte("stored")))
+	must(t, s.vol.WriteMapped(bg, f, 0, []byte("stored")))
 	wantKind(t, "flush", s.vol.FlushFile(bg, f), lcfs.NoSpace)
 	s.vol.Release(s.ino)
 	return s
@@ -109,7 +109,7 @@ func (s *waitingStores) touchAndDie() {
 	s.asMount().attr(s.t, s.ino)
 	s.ownTouch()
 	s.takeOver()
-	<-ops.Settled(s.vol)
+	<-s.vol.Settled()
 	s.asMount().recallVolumeLease(s.t)
 }
 

@@ -27,7 +27,7 @@ func holdForKernel(ctx context.Context, tx *metadata.Tx, n *metadata.Node) {
 
 // ReleaseForKernel says that the kernel has forgotten an inode, or has given it a name. It does not
 // wait, and does nothing for an inode that the volume does not keep for the kernel.
-func ReleaseForKernel(v *Volume, ino lcfs.Ino) {
+func (v *Volume) ReleaseForKernel(ino lcfs.Ino) {
 	if v.db.ReleaseForKernel(ino) {
 		v.data.Forget(ino)
 	}
@@ -35,23 +35,23 @@ func ReleaseForKernel(v *Volume, ino lcfs.Ino) {
 
 // ReviewKernelHolds releases the inodes that the kernel no longer uses. Call it every second. It
 // asks only about inodes that have had no other handle since the previous call.
-func ReviewKernelHolds(v *Volume, uses func(ino lcfs.Ino, file bool) bool) {
+func (v *Volume) ReviewKernelHolds(uses func(ino lcfs.Ino, file bool) bool) {
 	v.db.ReviewKernelHolds(false, func(ino lcfs.Ino, file bool) {
 		if !uses(ino, file) {
-			ReleaseForKernel(v, ino)
+			v.ReleaseForKernel(ino)
 		}
 	})
 }
 
 // EndKernelHolds releases all inodes that the volume keeps for a mount that has ended.
-func EndKernelHolds(v *Volume) {
-	v.db.ReviewKernelHolds(true, func(ino lcfs.Ino, _ bool) { ReleaseForKernel(v, ino) })
+func (v *Volume) EndKernelHolds() {
+	v.db.ReviewKernelHolds(true, func(ino lcfs.Ino, _ bool) { v.ReleaseForKernel(ino) })
 }
 
 // ChangeEvenIfReplaced runs a change of an inode that the kernel has looked up. Another mount may
 // have replaced the inode since, and the kernel would repeat the call only once. That mount keeps
 // the inode for a while (replacedFiles), but a change also needs a handle in this mount.
-func ChangeEvenIfReplaced(ctx context.Context, v *Volume, ino lcfs.Ino, change func() error) error {
+func (v *Volume) ChangeEvenIfReplaced(ctx context.Context, ino lcfs.Ino, change func() error) error {
 	if err := change(); lcfs.KindOf(err) != lcfs.Stale {
 		return err
 	}

@@ -32,7 +32,7 @@ func TestChangeReplaced(t *testing.T) {
 				replacer.openFile(t, old)
 			}
 			must(t, replacer.Rename(ops.ForKernel(bg), root, "next", root, "name", 0))
-			ops.ReleaseForKernel(replacer.Volume, old)
+			replacer.Volume.ReleaseForKernel(old)
 			if c.open {
 				replacer.Release(old)
 			}
@@ -45,14 +45,14 @@ func TestChangeReplaced(t *testing.T) {
 				_, err := m.SetAttr(bg, old, ops.Change{Mode: new(uint32(0o600))})
 				return err
 			}
-			must(t, ops.ChangeEvenIfReplaced(bg, m.Volume, old, chmod))
+			must(t, m.Volume.ChangeEvenIfReplaced(bg, old, chmod))
 			if a, err := replacer.GetAttr(bg, old); err != nil || a.Mode != c.kind|0o600 {
 				t.Errorf("the replaced inode has the mode %o, %v", a.Mode, err)
 			}
 
 			time.Sleep(2 * time.Second)
 			synctest.Wait()
-			wantKind(t, "chmod after two seconds", ops.ChangeEvenIfReplaced(bg, m.Volume, old, chmod), lcfs.Stale)
+			wantKind(t, "chmod after two seconds", m.Volume.ChangeEvenIfReplaced(bg, old, chmod), lcfs.Stale)
 		}))
 	}
 }

@@ -138,7 +138,7 @@ func withoutSetID(mode uint32) uint32 {
 }
 
 // MayBeSetID is false if the cached record of a file has no set-ID bit that a write would remove.
-func MayBeSetID(ctx context.Context, v *Volume, ino lcfs.Ino) bool {
+func (v *Volume) MayBeSetID(ctx context.Context, ino lcfs.Ino) bool {
 	rec, err := ReadRecord(ctx, v.db.Peek, ino)
 	return err != nil || withoutSetID(rec.Mode) != rec.Mode
 }

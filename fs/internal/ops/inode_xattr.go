@@ -75,7 +75,7 @@ func (x *xattrReader) ListXattr(ctx context.Context, ino lcfs.Ino) (list []strin
 // GetAttrAndXattrs returns the attributes of a directory together with the names of all its
 // extended attributes. The names for which withValue is true also have their values, which the
 // caller must not change.
-func GetAttrAndXattrs(ctx context.Context, v *Volume, dir lcfs.Ino, withValue func(name string) bool) (
+func (v *Volume) GetAttrAndXattrs(ctx context.Context, dir lcfs.Ino, withValue func(name string) bool) (
 	a Attr, xattrs map[string][]byte, err error) {
 	err = v.db.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(dir)

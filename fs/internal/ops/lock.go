@@ -9,7 +9,6 @@ import (
 
 	"lcfs/fs/internal/interrupt"
 	"lcfs/fs/internal/losses"
-	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
@@ -87,7 +86,7 @@ func (h *heldLocks) Lock(ctx context.Context, l locks.Lock, wait bool) error {
 
 // LockAndStat is like Volume.Lock, and returns the attributes that the previous holder has left. It
 // keeps an SQLite database in WAL mode to one mount.
-func LockAndStat(ctx context.Context, v *Volume, l locks.Lock, wait bool) (Attr, error) {
+func (v *Volume) LockAndStat(ctx context.Context, l locks.Lock, wait bool) (Attr, error) {
 	return v.lockForKernel(ctx, l, wait)
 }
 
@@ -132,7 +131,7 @@ func (h *heldLocks) lockAndStat(ctx context.Context, l locks.Lock, wait bool) (A
 // session. Another mount could then lock its own file of that name, while this lock comes back.
 func (h *heldLocks) awaitCreation(ctx context.Context, ino lcfs.Ino) error {
 	db := h.files.db
-	if !metadata.IsUnconfirmed(db, ino) {
+	if !db.IsUnconfirmed(ino) {
 		return nil
 	}
 	if err := db.Flush(ctx); lcfs.KindOf(err) == lcfs.Interrupted {

@@ -53,7 +53,7 @@ func (h *heldLocks) removeInterrupted(l locks.Lock) (found bool) {
 // inode may still take effect. The next holder of a lock must see that change. Any lock may guard
 // it, such as that of a parent process. So each Unlock of this mount waits until the masters have
 // decided about the change. The call must be unable to begin a further one.
-func KeepLocksUntilDecided(v *Volume, ino lcfs.Ino) {
+func (v *Volume) KeepLocksUntilDecided(ino lcfs.Ino) {
 	if v.table.pool.Used() == 0 {
 		return
 	}

@@ -74,7 +74,7 @@ func (h *heldLocks) moveToLost() {
 }
 
 // DoubtLocks is like LoseLocks, but programs wait until RegainLocks tells which locks come back.
-func DoubtLocks(v *Volume) {
+func (v *Volume) DoubtLocks() {
 	h := v.heldLocks
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,7 +87,7 @@ func DoubtLocks(v *Volume) {
 }
 
 // ListDoubtfulLocks returns the locks for which the next hello asks.
-func ListDoubtfulLocks(v *Volume) (list []locks.Lock) {
+func (v *Volume) ListDoubtfulLocks() (list []locks.Lock) {
 	h := v.heldLocks
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -100,7 +100,7 @@ func ListDoubtfulLocks(v *Volume) (list []locks.Lock) {
 }
 
 // RegainLocks takes the doubtful locks on these files back. The other ones stay lost.
-func RegainLocks(v *Volume, files []locks.File) {
+func (v *Volume) RegainLocks(files []locks.File) {
 	h := v.heldLocks
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -117,11 +117,11 @@ func RegainLocks(v *Volume, files []locks.File) {
 }
 
 // InitFence prepares the fence of a call. gate must use AwaitLockVerdict.
-func InitFence(v *Volume, f *losses.Fence, gate losses.Gate) { f.Init(&v.lost.ends, gate) }
+func (v *Volume) InitFence(f *losses.Fence, gate losses.Gate) { f.Init(&v.lost.ends, gate) }
 
 // AwaitLockVerdict waits until the mount knows which of its locks hold. An offline mount with locks
 // does not. ends is for losses.Fence.Arm, if the caller then finds that its program has lost none.
-func AwaitLockVerdict(ctx context.Context, v *Volume) (ends uint64, err error) {
+func (v *Volume) AwaitLockVerdict(ctx context.Context) (ends uint64, err error) {
 	for {
 		ends = v.lost.ends.Load()
 		if v.knowsItsLocks() {
@@ -140,7 +140,7 @@ func AwaitLockVerdict(ctx context.Context, v *Volume) (ends uint64, err error) {
 }
 
 // HasEndedSince reports whether a result of AwaitLockVerdict is outdated.
-func HasEndedSince(v *Volume, ends uint64) bool { return v.lost.ends.Load() != ends }
+func (v *Volume) HasEndedSince(ends uint64) bool { return v.lost.ends.Load() != ends }
 
 func (h *heldLocks) knowsItsLocks() bool {
 	if h.table.pool.Used() > 0 && h.master.Trust() <= 0 {
@@ -155,10 +155,10 @@ func (h *heldLocks) knowsItsLocks() bool {
 }
 
 // HasLostLocks reports whether any program believes to hold a lock that has ended.
-func HasLostLocks(v *Volume) bool { return v.lost.isInUse.Load() }
+func (v *Volume) HasLostLocks() bool { return v.lost.isInUse.Load() }
 
 // IsUnderLostLock is like HasLostLocks, for one file.
-func IsUnderLostLock(v *Volume, ino lcfs.Ino) bool {
+func (v *Volume) IsUnderLostLock(ino lcfs.Ino) bool {
 	h := v.heldLocks
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -167,7 +167,7 @@ func IsUnderLostLock(v *Volume, ino lcfs.Ino) bool {
 
 // MayHaveLostLock is like HasLostLocks, for the programs of one party. An unknown user may be any
 // user of the project.
-func MayHaveLostLock(v *Volume, who shares.Party) bool {
+func (v *Volume) MayHaveLostLock(who shares.Party) bool {
 	pool := v.lost.table.pool
 	if who.User == 0 {
 		return pool.HeldInProject(who.Project) > 0
@@ -176,7 +176,7 @@ func MayHaveLostLock(v *Volume, who shares.Party) bool {
 }
 
 // ListLostLocks returns the locks that have ended, and about which the leader has decided.
-func ListLostLocks(v *Volume) []locks.Lock {
+func (v *Volume) ListLostLocks() []locks.Lock {
 	h := v.heldLocks
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -55,7 +55,7 @@ func (lost *lostLocks) inherit(shared *handover.Memory) {
 // KeepLostLocks forgets the inherited lost locks of all owners but these, by file. A process of 0.4
 // leaves their records behind when a program closes its file. Call it after the volume has
 // inherited its data, and before Run.
-func KeepLostLocks(v *Volume, owners map[lcfs.Ino]map[uint64]bool) {
+func (v *Volume) KeepLostLocks(owners map[lcfs.Ino]map[uint64]bool) {
 	for _, l := range v.lost.table.Held() {
 		if !owners[l.Ino][l.ID] {
 			v.lost.release(l)

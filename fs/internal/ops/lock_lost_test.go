@@ -70,15 +70,15 @@ func TestLostLocksOfRelease05(t *testing.T) {
 
 			p = p.dieAndRestart(t, w, false)
 			defer p.stop()
-			ops.KeepLostLocks(p.vol, map[lcfs.Ino]map[uint64]bool{ino: {1: true}})
+			p.vol.KeepLostLocks(map[lcfs.Ino]map[uint64]bool{ino: {1: true}})
 			var running sync.WaitGroup
 			defer running.Wait()
 			ctx, stop := context.WithCancel(bg)
 			defer stop()
 			running.Go(func() { _ = p.vol.Run(ctx) })
-			_, err = ops.AwaitLockVerdict(bg, p.vol)
+			_, err = p.vol.AwaitLockVerdict(bg)
 			must(t, err)
-			if held, lost := p.vol.Locks(), ops.ListLostLocks(p.vol); len(held) != c.want || len(lost) != 2-c.want {
+			if held, lost := p.vol.Locks(), p.vol.ListLostLocks(); len(held) != c.want || len(lost) != 2-c.want {
 				t.Errorf("the mount holds %v, and has lost %v", held, lost)
 			}
 			if n := len(p.memory.Heir(t).Inherited(handover.Unlocked)); n > 0 {
@@ -105,7 +105,7 @@ func testPartiesOfLostLocks(t *testing.T) {
 		{Project: 1, User: 1}: true, {Project: 1}: true, {Project: 2, User: 2}: true,
 		{Project: 1, User: 2}: false, {Project: 3, User: 1}: false, {}: false,
 	} {
-		if ops.MayHaveLostLock(m.Volume, who) != want {
+		if m.Volume.MayHaveLostLock(who) != want {
 			t.Errorf("%+v may have lost a lock: %v", who, !want)
 		}
 	}

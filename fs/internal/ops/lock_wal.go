@@ -47,7 +47,7 @@ type knownFile struct {
 }
 
 // NoteName tells the volume a name under which the kernel may open a file.
-func NoteName(v *Volume, name string, ino lcfs.Ino) {
+func (v *Volume) NoteName(name string, ino lcfs.Ino) {
 	if strings.HasSuffix(name, walIndexSuffix) {
 		v.walIndexes.updateFile(ino, func(f *knownFile) { f.isIndex = true })
 	}
@@ -128,7 +128,7 @@ func (h *heldLocks) findIndexUsers(l locks.Lock) (self, others bool) {
 
 // TestLockForKernel is like Volume.TestLock, but shows an index that another mount uses as locked
 // exclusively.
-func TestLockForKernel(ctx context.Context, v *Volume, l locks.Lock) (*locks.Lock, error) {
+func (v *Volume) TestLockForKernel(ctx context.Context, l locks.Lock) (*locks.Lock, error) {
 	if isInUseLock, err := v.isInUseLock(ctx, l); err != nil {
 		return nil, err
 	} else if !isInUseLock {

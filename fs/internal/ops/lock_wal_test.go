@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 	"lcfs/pkg/meta"
@@ -79,7 +78,7 @@ func newIndexUsers(t *testing.T, name string) (first, second, stranger indexUser
 }
 
 func (u indexUser) share() error {
-	_, err := ops.LockAndStat(bg, u.Volume, u.lock, false)
+	_, err := u.Volume.LockAndStat(bg, u.lock, false)
 	return err
 }
 
@@ -88,7 +87,7 @@ func (u indexUser) leave(t *testing.T) { must(t, u.DropLocks(bg, u.lock.Ino, u.l
 func (u indexUser) wantTest(t *testing.T, want string) {
 	t.Helper()
 	u.lock.Write = true
-	other, err := ops.TestLockForKernel(bg, u.Volume, u.lock)
+	other, err := u.Volume.TestLockForKernel(bg, u.lock)
 	got := "free"
 	if other != nil {
 		got = map[bool]string{false: "shared", true: "exclusive"}[other.Write]
@@ -148,7 +147,7 @@ var walIndexCases = map[string]func(t *testing.T, first, second, stranger indexU
 	"a request waits": func(t *testing.T, first, _, stranger indexUser) {
 		start := time.Now()
 		time.AfterFunc(time.Minute, func() { first.leave(t) })
-		_, err := ops.LockAndStat(bg, stranger.Volume, stranger.lock, true)
+		_, err := stranger.Volume.LockAndStat(bg, stranger.lock, true)
 		if waited := time.Since(start); err != nil || waited < time.Minute {
 			t.Errorf("the request returns %v after %v", err, waited)
 		}

@@ -206,10 +206,10 @@ func TestRefusedRemovalKeepsData(t *testing.T) {
 		go func() { wantKind(t, "unlink", m.Unlink(ops.ForKernel(bg), lcfs.RootIno, "f"), lcfs.NoSpace) }()
 		synctest.Wait()
 		m.Release(ino)
-		ops.ReleaseForKernel(m.Volume, ino)
+		m.Volume.ReleaseForKernel(ino)
 		m.conn.Resume()
 		synctest.Wait()
-		ops.ReviewKernelHolds(m.Volume, func(lcfs.Ino, bool) bool { return true })
+		m.Volume.ReviewKernelHolds(func(lcfs.Ino, bool) bool { return true })
 		m.names.Holdings(func(open, _, _, _ []lcfs.Ino) {
 			if len(open) > 0 {
 				t.Errorf("the mount still holds %v", open)

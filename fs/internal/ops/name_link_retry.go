@@ -29,7 +29,7 @@ type linkRetry struct {
 // the inode since. An inode must not get a name back, and the request does not say which name the
 // program has used. So the kernel has to look that name up again, which it does only once, after
 // ESTALE. A turn keeps other mounts from replacing the file again meanwhile.
-func LinkForKernel(ctx context.Context, v *Volume, ino, parent lcfs.Ino, name string) (Attr, error) {
+func (v *Volume) LinkForKernel(ctx context.Context, ino, parent lcfs.Ino, name string) (Attr, error) {
 	retry, isSecondTry := v.linkRetries.take(parent, name)
 	defer v.db.EndTurn(retry.turn)
 	a, err := v.Link(ctx, ino, parent, name)

@@ -11,7 +11,7 @@ import (
 // CreateTop creates the top directory of a new project, as Create would, and waits for the masters.
 // session is the value of metadata.DB.Session from before the masters gave the number, which ends
 // with that session. Kinds Exist, Limit (projects lie too deep), Fenced.
-func CreateTop(ctx context.Context, v *Volume, parent lcfs.Ino, name string, mode uint32, who Caller,
+func (v *Volume) CreateTop(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	id lcfs.ProjectID, session uint64) error {
 	return v.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 		if tx.Session() != session {
@@ -30,7 +30,7 @@ func (f *File) Project() lcfs.ProjectID { return f.project }
 
 // FindProject returns the project of an inode that the kernel has just looked up, or 0 if the inode
 // cannot be read.
-func FindProject(ctx context.Context, v *Volume, ino lcfs.Ino) lcfs.ProjectID {
+func (v *Volume) FindProject(ctx context.Context, ino lcfs.Ino) lcfs.ProjectID {
 	rec, _ := ReadRecord(ctx, v.db.Peek, ino)
 	return rec.Project()
 }

@@ -136,7 +136,7 @@ func (v *Volume) persistAll(ctx context.Context, report func() error) error {
 func (v *Volume) Leave(ctx context.Context) error { return v.persistAll(ctx, v.losses.AnyUnreported) }
 
 // PersistChange runs change, persists all names and these files, and returns a loss of that time.
-func PersistChange(ctx context.Context, v *Volume, change func() error, files ...lcfs.Ino) error {
+func (v *Volume) PersistChange(ctx context.Context, change func() error, files ...lcfs.Ino) error {
 	before := v.losses.Count()
 	if err := change(); err != nil {
 		return err

@@ -18,7 +18,7 @@ const syncPatience = 10
 // So unlike Persist, it gives up if the mount's trust has expired or the servers take nothing; the
 // changes then stay pending. It also fails after a loss, but leaves the loss for programs and for
 // SyncAll to report. Kinds NoSpace, Quota, and IO for all other failures.
-func SyncFS(ctx context.Context, v *Volume, trust func() time.Duration) error {
+func (v *Volume) SyncFS(ctx context.Context, trust func() time.Duration) error {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()

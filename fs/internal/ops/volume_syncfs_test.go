@@ -39,7 +39,7 @@ func refuseAsFull(context.Context) error       { return lcfs.NoSpace }
 func (s syncing) want(ctx context.Context, kind lcfs.Kind, least, most time.Duration) {
 	s.t.Helper()
 	began := time.Now()
-	err := ops.SyncFS(ctx, s.Volume, s.conn.Trust)
+	err := s.Volume.SyncFS(ctx, s.conn.Trust)
 	took := time.Since(began)
 	if lcfs.KindOf(err) != kind || (err == nil) != (kind == lcfs.Other) || took < least || took > most {
 		s.t.Errorf("%v after %v, want %q after %v to %v", err, took, kind, least, most)
