@@ -14,12 +14,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lcfs/chunkserver/internal/store"
-	"lcfs/internal/ownaddr"
 	"lcfs/internal/reach"
 	"lcfs/internal/status"
 	"lcfs/internal/version"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/ownaddr"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"lcfs/chunkserver/internal/store"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const lookAgain = 250 * time.Millisecond // pause between two looks for a missing disk

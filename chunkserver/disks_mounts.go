@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"lcfs/chunkserver/internal/store"
-	"lcfs/internal/mountpoint"
 	"lcfs/pkg/disk"
+	"lcfs/pkg/mountpoint"
 )
 
 // These notes are JSON objects with a value for each directory, as of the last start with that

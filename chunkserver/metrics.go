@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"lcfs/chunkserver/internal/store"
-	"lcfs/internal/plainhttp"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/plainhttp"
 	"lcfs/pkg/tally"
 )
 

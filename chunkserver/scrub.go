@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lcfs/chunkserver/internal/store"
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"lcfs/chunkserver/internal/store"
-	"lcfs/internal/ownaddr"
 	"lcfs/internal/reach"
 	"lcfs/pkg/buf"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/ownaddr"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )

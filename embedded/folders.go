@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"lcfs/chunkserver"
-	"lcfs/internal/wait"
 	"lcfs/master"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 )
 
 const (

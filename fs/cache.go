@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"lcfs/fs/internal/diskcache"
-	"lcfs/internal/ownaddr"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/ownaddr"
 	"lcfs/pkg/wire"
 )
 

@@ -11,9 +11,9 @@ import (
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/diskcache"
 	"lcfs/internal/status"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -7,12 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"lcfs/internal/keydir"
-	"lcfs/internal/rundir"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/rundir"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness/memnet"
 )

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 
 	"lcfs/internal/handover"
-	"lcfs/internal/wait"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // A currentKeyring holds the newest keyring that this mount trusts, and the keys that this machine

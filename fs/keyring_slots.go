@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

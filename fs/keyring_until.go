@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // expireEvery is the pause between two looks for expired slots. A timer for the next expiry would

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"lcfs/internal/handover"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // createHandoverMemory creates the memory for the next process, or returns nil if there will be

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/locks"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // releasePause lies between two checks whether programs have released their lost locks.

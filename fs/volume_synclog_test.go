@@ -14,9 +14,9 @@ import (
 
 	"lcfs/embedded"
 	"lcfs/fs/internal/ops"
-	"lcfs/internal/disktest"
 	"lcfs/internal/synclog"
 	"lcfs/master"
+	"lcfs/pkg/disktest"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"

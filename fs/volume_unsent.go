@@ -12,9 +12,9 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/salvage"
 	"lcfs/fs/internal/unsent"
-	"lcfs/internal/units"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc"
 
 	"lcfs/internal/status"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/ownaddr"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/member"
+	"lcfs/pkg/ownaddr"
 )
 
 const (

@@ -5,10 +5,10 @@ import (
 	"net"
 	"time"
 
-	"lcfs/internal/ownaddr"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/secrets"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/ownaddr"
 	"lcfs/pkg/pki"
 )
 

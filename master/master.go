@@ -15,7 +15,6 @@ import (
 
 	"lcfs/internal/synclog"
 	"lcfs/internal/version"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/datadir"
@@ -27,6 +26,7 @@ import (
 	"lcfs/pkg/inside"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 )
 
 const fatalTimeout = 5 * time.Second // for an orderly stop after a fatal error

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 func TestStopOutlastsStall(t *testing.T) {

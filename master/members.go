@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

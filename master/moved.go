@@ -4,7 +4,7 @@ import (
 	"context"
 	"net"
 
-	"lcfs/internal/ownaddr"
+	"lcfs/pkg/ownaddr"
 )
 
 // watchOwnAddr calls end once the machine has got another address in place of the one that this

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/events"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

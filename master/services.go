@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
-	"lcfs/internal/lane"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/admin"
 	"lcfs/master/internal/backups"
@@ -21,6 +20,7 @@ import (
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/inside"
+	"lcfs/pkg/lane"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"

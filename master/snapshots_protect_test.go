@@ -15,12 +15,12 @@ import (
 
 	"lcfs/fs"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/master/internal/snapshots"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 )

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/master/internal/snapshots"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc"
 
 	"lcfs/internal/status"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/admin"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -3,9 +3,9 @@ package master
 import (
 	"fmt"
 
-	"lcfs/internal/units"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/units"
 )
 
 // lateChanges are the commits of replaced masters that the backup of their successor lacks.

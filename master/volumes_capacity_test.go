@@ -11,11 +11,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"lcfs/internal/disktest"
 	"lcfs/internal/status"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/disktest"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"

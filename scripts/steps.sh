@@ -43,7 +43,7 @@ await_steps() {
 
 # test_portable_build tests the code of macOS on Linux.
 test_portable_build() {
-  step scripts/test -tags=portable ./internal/platform ./pkg/disk ./cmd/lcfs/internal/{transfer,sftpfs}
+  step scripts/test -tags=portable ./pkg/{disk,platform} ./cmd/lcfs/internal/{transfer,sftpfs}
   step scripts/test -tags=portable -run=^TestRoot ./fs
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // Kind says which values a setting takes.

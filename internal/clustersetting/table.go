@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // All lists the settings in the order of the table, in which 'lcfs set' shows them.

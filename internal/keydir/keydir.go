@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
+	"lcfs/pkg/wait"
 )
 
 // The files beside pki.IdentityFile.

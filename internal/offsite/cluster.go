@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"lcfs/internal/election"
-	"lcfs/internal/wait"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/seal"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // stepsPerSecond keeps each burst so short that other users of the line do not notice it.

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // runWithChanges makes n copies, each with a chunk of its own.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"lcfs/internal/retention"
-	"lcfs/internal/units"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 const maxScans = 3 // in one run

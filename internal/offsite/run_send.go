@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

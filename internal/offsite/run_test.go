@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"lcfs/internal/retention"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 func TestRunSendsOnlyChanges(t *testing.T) {

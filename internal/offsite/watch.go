@@ -5,9 +5,9 @@ import (
 	"io"
 	"time"
 
-	"lcfs/internal/units"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // A load is a rough measure of work for the servers, in operations per second.

@@ -3,7 +3,7 @@ package status
 import (
 	"time"
 
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // MaxOffsiteAddress limits the bytes of an address. The name of an object in S3 has at most 1024.

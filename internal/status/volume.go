@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // Volume is a further volume. The first volume has no name, and is never listed.

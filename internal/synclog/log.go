@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

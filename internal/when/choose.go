@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // ByName begins a text that can only mean the snapshot with the name behind it.

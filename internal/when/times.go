@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // snapshotNames is the layout of the names of scheduled snapshots, in the master's local time.

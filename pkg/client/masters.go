@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

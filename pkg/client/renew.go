@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"lcfs/internal/platform"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/platform"
 )
 
 // adviceStep is the most bytes of one FADV_WILLNEED. The kernel cuts a longer range to the disk's

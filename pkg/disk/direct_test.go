@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/disktest"
+	"lcfs/pkg/disktest"
 )
 
 func openDirect(t *testing.T, path string) *directFile {

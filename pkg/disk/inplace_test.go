@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"lcfs/internal/disktest"
 	"lcfs/pkg/disk"
+	"lcfs/pkg/disktest"
 )
 
 // TestInPlace writes over a preallocated file on a full disk, and shares its blocks with a snapshot

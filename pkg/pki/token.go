@@ -11,9 +11,9 @@ import (
 	"time"
 	"unicode"
 
-	"lcfs/internal/units"
 	"lcfs/pkg/fields"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 const (

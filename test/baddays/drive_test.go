@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/disktest"
+	"lcfs/pkg/disktest"
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/internal/disktest"
+	"lcfs/pkg/disktest"
 	"lcfs/pkg/lcfs"
 	"lcfs/test/cluster"
 )

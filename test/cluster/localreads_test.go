@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/disktest"
+	"lcfs/pkg/disktest"
 )
 
 // TestLocalReads reads a large file whose replica lies on the mount's machine.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/internal/disktest"
+	"lcfs/pkg/disktest"
 	"lcfs/test/cluster"
 	"lcfs/test/crowd/twin"
 	"lcfs/test/harness"

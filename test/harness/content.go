@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 
-	"lcfs/internal/slots"
+	"lcfs/pkg/slots"
 )
 
 // zstd makes its channels at the first use. A channel that is made in virtual time would work only

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/disktest"
 	"lcfs/internal/status"
+	"lcfs/pkg/disktest"
 	"lcfs/test/cluster"
 )
 

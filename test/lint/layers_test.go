@@ -17,7 +17,7 @@ import (
 
 // layers lists the folders of the module from the highest to the lowest. A package imports only
 // from its own folder and from lower layers. Folders of one layer never import one another where
-// the layer is sealed, and never mutually elsewhere.
+// the layer is sealed, and never mutually elsewhere. In every layer, pkg imports only pkg.
 var layers = []struct {
 	folders []string
 	sealed  bool
@@ -37,16 +37,16 @@ var layers = []struct {
 	{folders: []string{"embedded"}},
 	{folders: []string{"fs", "chunkserver", "master"}, sealed: true},
 	{folders: []string{"internal/offsite"}},
-	{folders: []string{"pkg/client", "internal/lane", "internal/reach", "internal/plainhttp"}},
+	{folders: []string{"pkg/client", "pkg/lane", "internal/reach", "pkg/plainhttp"}},
 	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki"}},
-	{folders: []string{"pkg/keys", "internal/synclog", "internal/status", "internal/keydir", "internal/rundir"}},
-	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
+	{folders: []string{"pkg/keys", "internal/synclog", "internal/status", "internal/keydir", "pkg/rundir"}},
+	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "pkg/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance", "internal/clustersetting", "internal/election", "internal/when",
-		"internal/slots", "internal/diskstall", "internal/ownaddr"}, sealed: true},
-	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/lookup", "internal/filecmp", "internal/wait", "internal/units",
-		"internal/version", "internal/retention", "internal/undoplan", "internal/platform",
-		"internal/mountpoint"}, sealed: true},
+		"pkg/slots", "internal/diskstall", "pkg/ownaddr"}, sealed: true},
+	{folders: []string{"pkg/lcfs", "pkg/fields", "pkg/lookup", "internal/filecmp", "pkg/wait", "pkg/units",
+		"internal/version", "internal/retention", "internal/undoplan", "pkg/platform",
+		"pkg/mountpoint"}, sealed: true},
 }
 
 func commandFolders(names ...string) (folders []string) {
@@ -112,6 +112,8 @@ func TestCheckImports(t *testing.T) {
 			"lcfs/cmd/lcfs/internal/keycmd must not import lcfs/cmd/lcfs/internal/mountcmd"},
 		{"low layer", []pkg{{ImportPath: "lcfs/pkg/meta", Imports: []string{"lcfs/pkg/ranges"}}},
 			"lcfs/pkg/meta must not import lcfs/pkg/ranges"},
+		{"pkg and a lower part of internal", []pkg{{ImportPath: "lcfs/pkg/client",
+			Imports: []string{"lcfs/internal/version"}}}, "lcfs/pkg/client must not import lcfs/internal/version"},
 		{"mutual", []pkg{
 			{ImportPath: "lcfs/pkg/wire", Imports: []string{"lcfs/pkg/pki/names"}},
 			{ImportPath: "lcfs/pkg/pki", Imports: []string{"lcfs/pkg/wire/frame"}},
@@ -163,7 +165,10 @@ func checkImports(pkgs []pkg) []string {
 				continue
 			}
 			to, other := layerOf(imported)
-			if to < from && to >= 0 || to == from && other != folder && layers[from].sealed {
+			isUpward := to < from && to >= 0
+			breaksSeal := to == from && other != folder && layers[from].sealed
+			leavesGround := within(p.ImportPath, module+"pkg") && !within(imported, module+"pkg")
+			if isUpward || breaksSeal || leavesGround {
 				problems = append(problems, fmt.Sprintf("%s must not import %s: see the layers in test/lint",
 					p.ImportPath, imported))
 			} else if to == from && other != folder {

@@ -5,8 +5,8 @@ import (
 	"os"
 	"testing"
 
-	"lcfs/internal/disktest"
 	"lcfs/pkg/disk"
+	"lcfs/pkg/disktest"
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 	"lcfs/test/harness/lossfs"

@@ -89,7 +89,7 @@ var elsewhere = map[string][2]string{
 	// These need a full disk, a second master or a lock at the right moment.
 	"a lone master's command overtakes one that was refused": {"master/internal/consensus", "TestLoneMasterWithoutRoom"},
 	"raft takes over from a lone master without catching up": {"master/internal/consensus", "TestLoneMaster"},
-	"messages of a lane overtake those of its stream":        {"internal/lane", "TestOneOrder"},
+	"messages of a lane overtake those of its stream":        {"pkg/lane", "TestOneOrder"},
 	"a lease on locks is given while another mount has some": {"pkg/locks", "TestLease"},
 	"a mount keeps its leases on locks over a hello":         {"fs/internal/ops", "TestLockLeaseGoesBack"},
 	// Reads find the missing replica, and the leader repairs it.
@@ -196,7 +196,7 @@ var plants = []plant{
 		"if l.failed.Load() == l.term {", "if !PLANTED && l.failed.Load() == l.term {"},
 	{"raft takes over from a lone master without catching up", consensus + "singlevoter.go",
 		"if err := l.catchRaftUp(); err != nil {", "if PLANTED {} else if err := l.catchRaftUp(); err != nil {"},
-	{"messages of a lane overtake those of its stream", "internal/lane/order.go",
+	{"messages of a lane overtake those of its stream", "pkg/lane/order.go",
 		"o.taken[by.other()] < after {", "!PLANTED && o.taken[by.other()] < after {"},
 	{"a lease on locks is given while another mount has some", "pkg/locks/lease.go",
 		"if o.SID != sid {", "if !PLANTED && o.SID != sid {"},

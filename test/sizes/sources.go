@@ -18,7 +18,7 @@ var (
 	testName = regexp.MustCompile(`^(Test|Fuzz|Example)([^a-z]|$)`)
 	// processOrMount matches the sources of tests that start a process or mount a filesystem.
 	processOrMount = regexp.MustCompile(`"os/exec"|\b(unix|syscall)\.Mount\(|` +
-		`"lcfs/(internal/disktest|test/cluster|test/harness/(lossfs|machine|s3))"`)
+		`"lcfs/(pkg/disktest|test/cluster|test/harness/(lossfs|machine|s3))"`)
 )
 
 type testPackage struct {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 )

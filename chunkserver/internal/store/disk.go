@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/internal/diskstall"
-	"lcfs/internal/wait"
 	osdisk "lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // VersionFile marks a directory as a disk. Format writes it last.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // saveEvery is the shortest time between two writes of the position.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // TestStallIsNoHangingDisk: the process stands still during an operation, and then the disk hangs.

@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lcfs/internal/wait"
 	osdisk "lcfs/pkg/disk"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

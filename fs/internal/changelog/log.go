@@ -13,9 +13,9 @@ import (
 	"lcfs/fs/internal/edits"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
-	"lcfs/internal/units"
 	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // maxChanges limits the changed names of a span. A log with so many entries gets no further span.

@@ -5,11 +5,11 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -3,9 +3,9 @@ package chunkio
 import (
 	"slices"
 
-	"lcfs/internal/slots"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/slots"
 )
 
 // piece is the part of a run that becomes one extent.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"sync"
 
-	"lcfs/internal/slots"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/seal"
+	"lcfs/pkg/slots"
 	"lcfs/pkg/wire"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"lcfs/internal/handover"
-	"lcfs/internal/slots"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/slots"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/buf"
 	"lcfs/pkg/client"
+	"lcfs/pkg/wait"
 )
 
 const (

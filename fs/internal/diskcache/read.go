@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // Read is a read of whole blocks of one chunk.

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/client"
+	"lcfs/pkg/wait"
 )
 
 // gatedDisk holds no bytes, and answers once the test closes the channel.

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 const (

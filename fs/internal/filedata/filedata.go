@@ -10,10 +10,10 @@ import (
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/shares"
-	"lcfs/internal/wait"
 	"lcfs/pkg/buf"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

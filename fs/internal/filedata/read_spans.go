@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"lcfs/fs/internal/chunkio"
-	"lcfs/internal/wait"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"lcfs/fs/internal/chunkio/chunktest"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // TestReadOutlastsStall: after a stall, the mount needs a few tries to reach a chunkserver again.

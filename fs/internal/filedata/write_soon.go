@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"lcfs/fs/internal/chunkio"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // How long files gather before their flush, so that they share a commit.

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/tally"
+	"lcfs/pkg/wait"
 )
 
 // No change may overtake the bytes of a closed file. But close(2) does not wait for its RELEASE, so

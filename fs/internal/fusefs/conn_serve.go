@@ -16,9 +16,9 @@ import (
 	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/handover"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
+	"lcfs/pkg/wait"
 )
 
 const (

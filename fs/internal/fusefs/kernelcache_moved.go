@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/caller"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // The kernel has a directory in one place only. If a lookup finds it under another parent, because

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"lcfs/fs/internal/caller"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"lcfs/fs/internal/ops"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // maxUnowned bounds the entries of resizeTracker that no RELEASE removes.

@@ -11,8 +11,8 @@ import (
 	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/handover"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // TestWaitForClosesSkipsStall: the close that frees a lock has stood still with the mount.

@@ -14,11 +14,11 @@ import (
 	"lcfs/fs/internal/quota"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
-	"lcfs/internal/wait"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/seal"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

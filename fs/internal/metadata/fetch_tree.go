@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/wait"
 )
 
 // A program walks a tree if it lists a directory and then a subdirectory, or uses three

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/seal"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

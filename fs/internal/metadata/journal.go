@@ -10,9 +10,9 @@ import (
 	"lcfs/fs/internal/interrupt"
 	"lcfs/fs/internal/losses"
 	"lcfs/internal/handover"
-	"lcfs/internal/wait"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // See "Closed files" in the package comment.

@@ -10,9 +10,9 @@ import (
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/shares"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
+	"lcfs/pkg/wait"
 )
 
 // verdictPause lies between two checks whether the mount knows which of its locks hold.

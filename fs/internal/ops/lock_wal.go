@@ -9,9 +9,9 @@ import (
 
 	"lcfs/fs/internal/interrupt"
 	"lcfs/fs/internal/metadata"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
+	"lcfs/pkg/wait"
 )
 
 // SQLite's index of a WAL; see "SQLite in WAL mode" in doc.go.

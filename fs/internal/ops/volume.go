@@ -10,8 +10,8 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // syncPatience is for how many seconds SyncFS waits while the servers take nothing.

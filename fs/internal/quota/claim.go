@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // Claim is room that one operation may use. The zero Claim has none.

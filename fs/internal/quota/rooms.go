@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -11,10 +11,10 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

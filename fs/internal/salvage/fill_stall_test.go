@@ -9,8 +9,8 @@ import (
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/chunkio/chunktest"
 	"lcfs/fs/internal/filedata"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // TestCopyOutlastsStall: old bytes must not become zeros because the process stood still.

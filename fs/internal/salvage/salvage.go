@@ -12,9 +12,9 @@ import (
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/unsent"
-	"lcfs/internal/wait"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

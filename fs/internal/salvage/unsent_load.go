@@ -9,8 +9,8 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/unsent"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

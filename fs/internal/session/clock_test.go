@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/internal/platform"
+	"lcfs/pkg/platform"
 )
 
 func TestBootClock(t *testing.T) {

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/platform"
-	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/platform"
 	"lcfs/pkg/seal"
+	"lcfs/pkg/wait"
 )
 
 const (

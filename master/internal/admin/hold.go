@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"lcfs/internal/election"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

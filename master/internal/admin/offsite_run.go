@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc"
 
 	"lcfs/internal/election"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

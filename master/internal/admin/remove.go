@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/units"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/local"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

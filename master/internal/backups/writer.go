@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"lcfs/internal/clustersetting"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

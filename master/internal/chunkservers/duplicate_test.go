@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // TestStallRepeatsPing: a ping that has failed during a stall of the leader does not let a copy in.

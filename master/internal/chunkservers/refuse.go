@@ -3,10 +3,10 @@ package chunkservers
 import (
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 )
 
 // A mount keeps its tickets after its session has ended, and chunkservers cannot ask the leader

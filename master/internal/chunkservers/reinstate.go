@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // Masters part, or diverge, if a leader lacks entries that other masters have applied. That happens

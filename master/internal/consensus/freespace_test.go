@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"lcfs/internal/disktest"
+	"lcfs/pkg/disktest"
 	"lcfs/pkg/lcfs"
 	"lcfs/test/harness"
 )

@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // Leader returns the leader, or "" if none is known, and whether it is this node. self is true from

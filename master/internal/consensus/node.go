@@ -10,10 +10,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // Node is one master's member of the raft group. Node is safe for concurrent use.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // rejoin is the phase in which a master rejoins the other masters after its start. Its directory

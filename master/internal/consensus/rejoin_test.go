@@ -6,9 +6,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
+	"lcfs/pkg/wait"
 	"lcfs/test/harness"
 	"lcfs/test/harness/memnet"
 )

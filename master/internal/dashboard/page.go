@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/plainhttp"
+	"lcfs/pkg/plainhttp"
 )
 
 //go:embed web

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/units"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // rateLimit is a token bucket for events.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // A fact must last for one of these times before it becomes an event.

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // The subjects of a project are these words and its id.

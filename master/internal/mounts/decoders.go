@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"lcfs/internal/units"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

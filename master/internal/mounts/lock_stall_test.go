@@ -5,11 +5,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
+	"lcfs/pkg/wait"
 )
 
 // TestLockRecallSkipsStall: the leader stands still while a mount returns its lease on locks.

@@ -12,7 +12,6 @@ import (
 
 	"lcfs/internal/status"
 	"lcfs/internal/synclog"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
@@ -21,6 +20,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // workerLinger is how long an idle worker waits for more work.

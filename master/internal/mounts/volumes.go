@@ -10,10 +10,10 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lcfs/internal/lane"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
+	"lcfs/pkg/lane"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
 	"lcfs/pkg/wire"

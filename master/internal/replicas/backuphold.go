@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"lcfs/internal/clustersetting"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

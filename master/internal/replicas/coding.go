@@ -8,11 +8,11 @@ import (
 
 	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // CodingLeast is the length of the smallest chunk that becomes shards. Each shard costs two files

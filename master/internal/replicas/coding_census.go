@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/erasure"
+	"lcfs/pkg/wait"
 )
 
 // The pause between two counts: at least so long, and so many times the duration of a count.

@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -5,10 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // TestLimitsSkipStalls: each limit counts only the time in which the leader runs.

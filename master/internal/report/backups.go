@@ -12,9 +12,9 @@ import (
 
 	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/units"
 )
 
 // backupsLate is how long automatic backups may be overdue before the operator gets a hint.

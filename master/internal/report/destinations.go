@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/units"
 )
 
 // DestinationRecord is what the masters store of a destination.

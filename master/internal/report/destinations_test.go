@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 func TestReminderOfOffsiteCopy(t *testing.T) {

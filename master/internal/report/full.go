@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 const (

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/units"
 )
 
 const (

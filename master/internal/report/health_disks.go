@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 func describeSickDisk(id lcfs.ServerID, disk status.SickDisk) status.Reason {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 const (

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"slices"
 
-	"lcfs/internal/lookup"
 	"lcfs/internal/status"
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/lookup"
 )
 
 // WithoutLeader returns the condition of the cluster as a master sees it that cannot ask a leader.

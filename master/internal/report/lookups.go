@@ -5,9 +5,9 @@ import (
 	"net"
 	"net/netip"
 
-	"lcfs/internal/lookup"
 	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/lookup"
 )
 
 // checkLookups reports the first name of a server that the master self looks up slowly, or in vain.

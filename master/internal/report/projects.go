@@ -8,10 +8,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/master/internal/projects"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // listProjects returns all projects. Each page has a view of its own, so that commands wait for one

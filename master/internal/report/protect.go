@@ -3,9 +3,9 @@ package report
 import (
 	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // findIdleProtection returns the arguments that start the schedule, if it is off while the setting

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 const maxLag = 10 * time.Second // of a master that keeps up

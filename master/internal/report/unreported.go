@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 const namedServers = 3 // a reason names at most so many

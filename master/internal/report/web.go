@@ -12,13 +12,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"lcfs/internal/plainhttp"
 	"lcfs/master/internal/dashboard"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/secrets"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/plainhttp"
 	"lcfs/pkg/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"lcfs/internal/status"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // checkZones reports the chunks that the loss of one zone would destroy, although another zone has

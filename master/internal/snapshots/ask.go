@@ -11,9 +11,9 @@ import (
 	"time"
 	"unicode"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

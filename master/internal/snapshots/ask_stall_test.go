@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/wait"
 )
 
 // stallingMounts has one mount, which confirms a flush a second after a stall of the leader.

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"time"
 
-	"lcfs/internal/units"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 const (

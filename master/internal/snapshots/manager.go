@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"lcfs/internal/synclog"
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/internal/units"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/units"
 )
 
 func TestSelectProtected(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/internal/units"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/units"
 )
 
 const form = "2006-01-02 15:04 MST"

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // flushSoon freezes the newest generation if it is full, and wakes runFlusher.

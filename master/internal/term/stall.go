@@ -3,7 +3,7 @@ package term
 import (
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // WatchStalls looks for stalls of this process until the term ends. The members seem silent after a

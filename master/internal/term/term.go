@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/secrets"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/disktest"
+	"lcfs/pkg/disktest"
 	"lcfs/test/cluster"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"lcfs/internal/disktest"
+	"lcfs/pkg/disktest"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

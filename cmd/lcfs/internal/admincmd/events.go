@@ -12,8 +12,8 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
-	"lcfs/internal/wait"
 	"lcfs/internal/when"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

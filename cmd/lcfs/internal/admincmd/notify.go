@@ -14,7 +14,7 @@ import (
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 func notifyCommand() *cobra.Command {

@@ -15,8 +15,8 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/retention"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

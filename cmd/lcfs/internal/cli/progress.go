@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/term"
 
-	"lcfs/internal/platform"
-	"lcfs/internal/units"
+	"lcfs/pkg/platform"
+	"lcfs/pkg/units"
 )
 
 // ProgressLine is a line on the terminal that a command redraws. Without a terminal it shows

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // AcceptAllSpellings lets the switches and the times among the flags of cmd and its subcommands

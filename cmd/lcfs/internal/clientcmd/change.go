@@ -19,8 +19,8 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/transfer"
 	"lcfs/fs"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // sureWildcards make a name a pattern for rm and mv. Many real names have brackets: a repeated

@@ -14,8 +14,8 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/transfer"
-	"lcfs/internal/platform"
-	"lcfs/internal/units"
+	"lcfs/pkg/platform"
+	"lcfs/pkg/units"
 )
 
 const aboutPlaces = `TARGET is the name of the copy, so the same command can run again; it then skips the files with equal size and

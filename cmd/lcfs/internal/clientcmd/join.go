@@ -12,10 +12,10 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/fs"
-	"lcfs/internal/platform"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/platform"
 )
 
 func joinCommand() *cobra.Command {

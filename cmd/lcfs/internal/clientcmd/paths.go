@@ -19,8 +19,8 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/transfer"
 	"lcfs/fs"
-	"lcfs/internal/platform"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/platform"
 )
 
 // parseVolumePath returns the path for root. Users may begin it with a slash, and on Windows they

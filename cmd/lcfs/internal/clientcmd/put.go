@@ -15,7 +15,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/transfer"
-	"lcfs/internal/platform"
+	"lcfs/pkg/platform"
 )
 
 func putCommand() *cobra.Command {

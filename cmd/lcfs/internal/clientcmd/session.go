@@ -17,11 +17,11 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/fs"
-	"lcfs/internal/platform"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/platform"
+	"lcfs/pkg/units"
+	"lcfs/pkg/wait"
 )
 
 const (

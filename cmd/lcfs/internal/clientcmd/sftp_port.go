@@ -15,7 +15,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/sshport"
 	"lcfs/fs"
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // portRun is one run of sftp --listen.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lcfs/cmd/lcfs/internal/treecopy"
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 const (

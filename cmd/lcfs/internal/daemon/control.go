@@ -16,10 +16,10 @@ import (
 
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
-	"lcfs/internal/rundir"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/rundir"
 )
 
 // control serves the control sockets of a process with mounts, to this user only. A key in the

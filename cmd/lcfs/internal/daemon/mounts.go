@@ -14,10 +14,10 @@ import (
 
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
-	"lcfs/internal/rundir"
-	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/rundir"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

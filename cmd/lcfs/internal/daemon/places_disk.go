@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/mountpoint"
+	"lcfs/pkg/mountpoint"
 )
 
 // Location is the place of a directory on a disk.

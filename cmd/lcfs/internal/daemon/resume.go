@@ -14,7 +14,7 @@ import (
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
 	"lcfs/internal/handover"
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // The names under which the holder keeps the items of this package.

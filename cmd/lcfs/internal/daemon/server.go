@@ -10,11 +10,11 @@ import (
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/embedded"
 	"lcfs/fs"
-	"lcfs/internal/rundir"
-	"lcfs/internal/wait"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/rundir"
+	"lcfs/pkg/wait"
 )
 
 const (

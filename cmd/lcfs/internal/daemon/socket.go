@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/rundir"
+	"lcfs/pkg/rundir"
 )
 
 // A process with mounts listens at RUNDIR/PID-KEY.sock. Mounts outlive a user's RUNDIR, which is

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // TestLastFlushOutlastsStall: a mount must not give up its changes because the process stood still.

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // stuckVolume sends no byte, and learns after 10 s that the cluster is full.

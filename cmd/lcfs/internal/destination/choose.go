@@ -15,11 +15,11 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/offsite"
-	"lcfs/internal/units"
 	"lcfs/internal/when"
 	"lcfs/master"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // FromUsage is the help of --from.

@@ -16,8 +16,8 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
-	"lcfs/internal/units"
 	"lcfs/pkg/disk"
+	"lcfs/pkg/units"
 )
 
 // Timer is the unit that runs the schedules in timerDir.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 const (

@@ -20,9 +20,9 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
 	"lcfs/internal/undoplan"
-	"lcfs/internal/units"
 	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // asideJudge has the calls of daemon.Client that a clean-up needs.

@@ -19,7 +19,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/internal/undoplan"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // removalsInBatch files are removed after each question for the open files.

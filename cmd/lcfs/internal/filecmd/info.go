@@ -15,7 +15,7 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 func infoCommand() *cobra.Command {

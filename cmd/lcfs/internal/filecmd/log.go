@@ -20,8 +20,8 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
-	"lcfs/internal/units"
 	"lcfs/internal/when"
+	"lcfs/pkg/units"
 )
 
 // logReport is the JSON form of a log.

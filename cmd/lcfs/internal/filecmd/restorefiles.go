@@ -24,7 +24,7 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // filesShown is the number of files that are listed before the command asks for confirmation.

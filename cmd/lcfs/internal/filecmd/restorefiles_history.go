@@ -16,9 +16,9 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
-	"lcfs/internal/wait"
 	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // history has the snapshots of one mount, as any of its users can read them.

@@ -14,9 +14,9 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
-	"lcfs/internal/units"
 	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // refusePartial fails if a snapshot may be from the middle of the removal of a directory.

@@ -10,7 +10,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/treecopy"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // restoreReport is the JSON form of a plan, or of its outcome.

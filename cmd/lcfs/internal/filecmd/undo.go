@@ -23,9 +23,9 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/internal/undoplan"
-	"lcfs/internal/units"
 	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // undoRun holds the options and the state of one run of 'lcfs undo'.

@@ -11,7 +11,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/undoplan"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // undoReport is the JSON form of a plan, and of its outcome.

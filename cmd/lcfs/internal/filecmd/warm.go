@@ -15,8 +15,8 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 func warmCommand() *cobra.Command {

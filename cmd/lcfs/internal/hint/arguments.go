@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // credential matches a token or an invitation, also one that has lost its beginning.

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/units"
-	"lcfs/internal/wait"
+	"lcfs/pkg/units"
+	"lcfs/pkg/wait"
 )
 
 // startLimit is how long a worker may take to start if the holder has something else to do: to go

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // The OOM killer takes the process with the most memory, to which it adds oom_score_adj thousandths

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // TestStallIsNoSlowStart: the machine stands still while a worker on trial starts.

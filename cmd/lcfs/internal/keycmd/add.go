@@ -16,8 +16,8 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 func keyAddCommand() *cobra.Command {

@@ -18,11 +18,11 @@ import (
 	"lcfs/fs"
 	"lcfs/internal/election"
 	"lcfs/internal/status"
-	"lcfs/internal/wait"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

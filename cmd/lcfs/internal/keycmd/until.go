@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // expiry is the value of --until.

@@ -16,9 +16,9 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
-	"lcfs/internal/platform"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/platform"
 )
 
 const protecting = "change the key's passphrase"

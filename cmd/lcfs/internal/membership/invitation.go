@@ -11,11 +11,11 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/status"
-	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

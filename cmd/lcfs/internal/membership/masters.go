@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"lcfs/internal/lookup"
 	"lcfs/internal/status"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/lookup"
 	"lcfs/pkg/wire"
 )
 

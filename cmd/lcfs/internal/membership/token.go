@@ -17,9 +17,9 @@ import (
 	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/internal/platform"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/platform"
 )
 
 const (

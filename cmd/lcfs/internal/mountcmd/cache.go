@@ -14,7 +14,7 @@ import (
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/fs"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // CacheHelperName is the name of the worker's child that uses the cache's disk.

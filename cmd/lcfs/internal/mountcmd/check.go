@@ -17,9 +17,9 @@ import (
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/embedded"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/units"
 )
 
 // checkAndMount reads the configuration, checks the mount, and calls mount once o.mountSettings is

@@ -18,8 +18,8 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/embedded"
-	"lcfs/internal/platform"
 	"lcfs/master"
+	"lcfs/pkg/platform"
 )
 
 // refuseNewVolume refuses to create a new volume if the user probably means an existing one.

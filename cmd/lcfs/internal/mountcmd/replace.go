@@ -22,7 +22,7 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/target"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // probeLimit is how long a new binary may take to show that it starts.

@@ -34,14 +34,14 @@ import (
 	"lcfs/embedded"
 	"lcfs/fs"
 	"lcfs/internal/keydir"
-	"lcfs/internal/plainhttp"
-	"lcfs/internal/units"
-	"lcfs/internal/wait"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/plainhttp"
 	"lcfs/pkg/tally"
+	"lcfs/pkg/units"
+	"lcfs/pkg/wait"
 )
 
 // stoppingStatus is the status line of a mount that was told to stop.

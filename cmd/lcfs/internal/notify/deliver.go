@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 const (

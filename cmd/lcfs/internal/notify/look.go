@@ -15,9 +15,9 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/target"
-	"lcfs/internal/lookup"
 	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/lookup"
 	"lcfs/pkg/wire"
 )
 

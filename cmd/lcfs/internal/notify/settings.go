@@ -19,9 +19,9 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
 	"lcfs/cmd/lcfs/internal/target"
-	"lcfs/internal/units"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // Unit is the service that runs the watcher of unitDir.

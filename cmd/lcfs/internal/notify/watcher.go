@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/target"
-	"lcfs/internal/units"
 	"lcfs/pkg/disk"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

@@ -21,8 +21,8 @@ import (
 	"lcfs/internal/offsite"
 	"lcfs/internal/retention"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

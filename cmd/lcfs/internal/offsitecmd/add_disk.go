@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/internal/mountpoint"
 	"lcfs/internal/offsite"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/mountpoint"
 )
 
 // findAbsentDisk returns an error if a saved directory no longer lies on a disk like its earlier

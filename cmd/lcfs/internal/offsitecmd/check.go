@@ -12,8 +12,8 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/internal/offsite"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

@@ -13,9 +13,9 @@ import (
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/offsite"
-	"lcfs/internal/units"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

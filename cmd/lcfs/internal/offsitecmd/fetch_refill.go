@@ -13,9 +13,9 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/offsite"
-	"lcfs/internal/wait"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

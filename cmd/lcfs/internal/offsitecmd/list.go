@@ -14,8 +14,8 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/internal/offsite"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 const minuteFormat = "2006-01-02 15:04"

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // leastFileSize is large enough for a chunk and for a segment of the masters' log.

@@ -8,7 +8,7 @@ import (
 	"net/http/pprof"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/internal/plainhttp"
+	"lcfs/pkg/plainhttp"
 )
 
 // ServeProfiles serves Go's profiles at http://addr/debug/pprof/ until the process ends. Profiles

@@ -18,9 +18,9 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
-	"lcfs/internal/units"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // conversion makes an existing directory a project. An inode keeps its project for life, so the

@@ -7,8 +7,8 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // confirmChange asks before the files in dir get fewer replicas or lose their snapshots. old has

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/fs"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // optional is a flag whose value stays nil unless the user gives it.

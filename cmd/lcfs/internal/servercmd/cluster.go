@@ -15,10 +15,10 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/master"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/units"
 )
 
 // This file has the commands 'lcfs cluster create' and 'join'. Each reads a plan (cluster_plan.go),

@@ -21,11 +21,11 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
 	"lcfs/cmd/lcfs/internal/target"
-	"lcfs/internal/units"
 	"lcfs/master"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/units"
 )
 
 const leastRoom = 512 << 20 // for a master's log, or some chunks

@@ -10,11 +10,11 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/settings"
-	"lcfs/internal/lookup"
-	"lcfs/internal/units"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/lookup"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

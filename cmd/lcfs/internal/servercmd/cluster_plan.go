@@ -23,12 +23,12 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/systemd"
 	"lcfs/embedded"
-	"lcfs/internal/ownaddr"
-	"lcfs/internal/units"
-	"lcfs/internal/wait"
 	"lcfs/master"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/ownaddr"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/units"
+	"lcfs/pkg/wait"
 )
 
 var allRoles = []lcfs.Role{lcfs.RoleMaster, lcfs.RoleChunkserver, lcfs.RoleClient}

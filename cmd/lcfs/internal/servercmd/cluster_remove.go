@@ -14,9 +14,9 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // removal is the plan of 'lcfs cluster remove', and its JSON.

@@ -22,11 +22,11 @@ import (
 	"lcfs/embedded"
 	"lcfs/fs"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/master"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

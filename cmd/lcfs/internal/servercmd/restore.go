@@ -17,10 +17,10 @@ import (
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/process"
 	"lcfs/cmd/lcfs/internal/settings"
-	"lcfs/internal/units"
 	"lcfs/master"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 const afterRestore = `The cluster is restored. Start its master:

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
 
-	"lcfs/internal/platform"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/platform"
 )
 
 // The files of a Login.

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/fs"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 )
 
 // statusReport is the masters' status with the facts that only this machine knows.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // printSnapshots prints the number of snapshots, and the room that they take.

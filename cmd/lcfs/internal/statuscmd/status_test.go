@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // TestStatusEscapesText checks that no text in the status can control the terminal.

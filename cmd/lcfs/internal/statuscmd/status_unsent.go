@@ -12,8 +12,8 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/fs"
 	"lcfs/internal/keydir"
-	"lcfs/internal/units"
 	"lcfs/pkg/keys"
+	"lcfs/pkg/units"
 )
 
 // findUnsent lists the files in which mounts of this machine have left changes.

@@ -7,7 +7,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 const namedVolumes = 10 // in `lcfs status`

@@ -8,7 +8,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 // printZones prints what a fire would cost, with a line for each zone.

@@ -6,8 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/internal/wait"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 

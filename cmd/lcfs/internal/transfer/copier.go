@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
-	"lcfs/internal/platform"
+	"lcfs/pkg/platform"
 )
 
 const (

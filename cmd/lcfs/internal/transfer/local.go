@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"lcfs/internal/platform"
+	"lcfs/pkg/platform"
 )
 
 // localSource reads the files of this machine.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/internal/platform"
+	"lcfs/pkg/platform"
 )
 
 var monday = time.Date(2026, 1, 5, 9, 0, 0, 1000, time.UTC)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"lcfs/fs"
-	"lcfs/internal/wait"
+	"lcfs/pkg/wait"
 )
 
 // Get copies sources from a volume to dest, a local path with slashes; see findPlace. A source that

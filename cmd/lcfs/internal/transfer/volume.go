@@ -9,9 +9,9 @@ import (
 	"sync"
 
 	"lcfs/fs"
-	"lcfs/internal/platform"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
+	"lcfs/pkg/platform"
 )
 
 var errSessionEnded = errors.New("the masters have ended the session, so written bytes may be missing")

@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"lcfs/internal/platform"
+	"lcfs/pkg/platform"
 )
 
 // maxRereads limits the reads of a file whose names or attributes keep changing.

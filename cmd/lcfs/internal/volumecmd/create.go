@@ -11,9 +11,9 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

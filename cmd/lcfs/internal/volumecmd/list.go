@@ -11,7 +11,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
+	"lcfs/pkg/units"
 )
 
 func listCommand() *cobra.Command {

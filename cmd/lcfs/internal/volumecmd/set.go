@@ -13,8 +13,8 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
 	"lcfs/internal/status"
-	"lcfs/internal/units"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wire"
 )
 

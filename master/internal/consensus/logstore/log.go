@@ -14,10 +14,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lcfs/internal/diskstall"
-	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/internal/wait"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/fault"
+	"lcfs/pkg/wait"
 )
 
 // TestStallIsNoHangingDisk: the process stands still during a write, and then the disk hangs.

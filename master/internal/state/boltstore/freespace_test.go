@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"lcfs/internal/disktest"
+	"lcfs/pkg/disktest"
 )
 
 // TestRefusedWithoutReading writes to a store on a full disk. A refusal must cost no more than a

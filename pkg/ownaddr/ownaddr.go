@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/internal/lookup"
-	"lcfs/internal/wait"
+	"lcfs/pkg/lookup"
+	"lcfs/pkg/wait"
 )
 
 const (

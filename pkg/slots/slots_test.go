@@ -10,8 +10,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"lcfs/internal/slots"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/slots"
 	"lcfs/test/harness"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"lcfs/internal/platform"
+	"lcfs/pkg/platform"
 )
 
 // Path returns this user's run directory, which may not exist yet.

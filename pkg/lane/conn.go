@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"lcfs/internal/platform"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/platform"
 )
 
 const (
