@@ -151,20 +151,25 @@ func testRestoreLeftName(t *testing.T) {
 	f.connect(&wire.Hello{})
 	owner := f.format()
 	join(t, m, lcfs.RoleMaster, "master-9")
+	join(t, m, lcfs.RoleChunkserver, "chunkserver-2")
 	markLeft(t, m.leading.Load(), "master-9")
 	var file bytes.Buffer
 	if err := admin.Backup(m.self, &file); err != nil {
 		t.Fatal(err)
 	}
 	stop()
-	c := testConfig(t)
-	c.ID = "master-9"
-	if err := Restore(c, owner, &file); err != nil {
-		t.Fatal(err)
-	}
-	c.ID = ""
-	if again, _ := start(t, c); again.self.ID != "master-2" {
-		t.Errorf("it is called %s", again.self.ID)
+	for _, taken := range []lcfs.ServerID{"master-9", "chunkserver-2"} {
+		c := testConfig(t)
+		c.ID = taken
+		if err := Restore(c, owner, bytes.NewReader(file.Bytes())); err != nil {
+			t.Fatal(err)
+		}
+		c.ID = ""
+		again, stop := start(t, c)
+		if again.self.ID != "master-2" {
+			t.Errorf("in place of %s, it is called %s", taken, again.self.ID)
+		}
+		stop()
 	}
 }
 

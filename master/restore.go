@@ -170,13 +170,14 @@ func (r *restoration) beginIncarnation(m *state.Machine, owner *keys.Identity) (
 }
 
 // replaceMasters marks the other masters as left, and records the restore. If r.ID is the name of a
-// server that has left, this master gets another name.
+// server that has left, or of a chunkserver, this master gets another name.
 func (r *restoration) replaceMasters(m *state.Machine) error {
 	var servers []state.Server
 	var lineage state.Lineage
 	m.View(func(v *state.View) {
 		servers, lineage = v.Servers(), v.Lineage()
-		if s, _ := v.Server(r.ID); s.State == state.ServerLeft {
+		s, isTaken := v.Server(r.ID)
+		if isTaken && (s.State == state.ServerLeft || s.Role != lcfs.RoleMaster) {
 			r.ID = lcfs.ServerID(access.FreeName(v, lcfs.RoleMaster))
 		}
 	})

@@ -184,3 +184,13 @@ func forwardConnections(t *testing.T, from, to string) {
 		}
 	}()
 }
+
+// TestBackupOntoAbsentDisk names the bare mount point of a disk, for a backup and for a restore.
+func TestBackupOntoAbsentDisk(t *testing.T) {
+	h := newHome(t)
+	point := h.mount(t, "mnt")
+	sh := newTable(t, h, "/dev/sdz1 @/usb ext4 nofail 0 0")
+	h.says(t, sh(`mkdir usb; cp sbin/mount.lcfs lcfs; ./lcfs backup usb/lcfs.backup`), 1, "is not mounted")
+	h.says(t, sh(`./lcfs backup lcfs.backup; ./lcfs restore lcfs.backup --data-dir usb/master`), 1, "is not mounted")
+	h.run(t, "umount", point)
+}

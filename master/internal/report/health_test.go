@@ -269,3 +269,15 @@ func TestWaits(t *testing.T) {
 		}
 	}
 }
+
+// TestDuplicateBesideMissingChunks wants no advice that could erase the last replicas.
+func TestDuplicateBesideMissingChunks(t *testing.T) {
+	for missing, want := range []string{"stop the duplicate", "empty no directory"} {
+		d := newDiagnosis(2)
+		d.Chunkservers = []status.Chunkserver{{ID: "c1", State: status.Alive, Duplicate: &status.Duplicate{}}}
+		d.Chunks.ByReplicas[0] = uint64(missing)
+		if got := d.checkDuplicates(); len(got) != 1 || !strings.HasPrefix(got[0].Remedy, want) {
+			t.Errorf("beside %d missing chunks, the status says %+v", missing, got)
+		}
+	}
+}

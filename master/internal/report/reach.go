@@ -72,8 +72,12 @@ func (d *diagnosis) checkDuplicates() (out []status.Reason) {
 	for _, m := range d.Masters {
 		add(m.ID, m.Host, m.Addr, m.Duplicate, remedy)
 	}
+	ofChunkserver := remedy + "; if each machine has some of the server's disks, put all into one"
+	if d.Chunks.ByReplicas[0] > 0 { // restored masters may have given the name of an unknown server again
+		ofChunkserver = "empty no directory while chunks are missing; stop the one that serves, as the other may have them"
+	}
 	for _, c := range d.Chunkservers {
-		add(c.ID, c.Host, c.Addr, c.Duplicate, remedy+"; if each machine has some of the server's disks, put all into one")
+		add(c.ID, c.Host, c.Addr, c.Duplicate, ofChunkserver)
 	}
 	return out
 }

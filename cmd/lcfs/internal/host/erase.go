@@ -134,6 +134,12 @@ func (d *ServerDir) HasFoundSuccessor() bool {
 	return err == nil
 }
 
+// IsReplacedMaster is ServerDir.HasFoundSuccessor for a path.
+func IsReplacedMaster(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, replacedFile))
+	return err == nil
+}
+
 // Lock refuses a directory in which a server runs, and keeps servers out until Close.
 func (d *ServerDir) Lock() (err error) {
 	if d.lock, err = d.root.Open(lockFile); errors.Is(err, fs.ErrNotExist) {

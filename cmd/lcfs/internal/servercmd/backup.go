@@ -11,6 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/wire"
@@ -35,6 +36,9 @@ on a master. Exit status 3: the backup is saved but may be old, because this mas
 				if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
 					return cli.Fail(what, errors.New("it is a directory"),
 						"name a FILE for the masters' metadata; 'lcfs snapshot create' keeps the present state of your files, and cp -a or rsync copies them elsewhere")
+				}
+				if err := settings.RefuseUnmountedDisk(place); err != nil {
+					return cli.Fail(what, err, "")
 				}
 				store = func(write func(io.Writer) error) error { return cli.WithoutPath(disk.Rewrite(args[0], write)) }
 			}

@@ -279,27 +279,47 @@ func (p *machinePlan) checkJoin(ctx context.Context, t *pki.Token) error {
 // checkRemovedIdentities finds the identities of this machine that the cluster has taken out. A
 // client simply joins again, but a server's directory must be emptied by the operator.
 func (p *machinePlan) checkRemovedIdentities(ctx context.Context, t pki.Token) error {
-	out := func(dir string) (name string) {
-		identity, err := pki.Load(dir)
-		if err != nil || pki.Fingerprint(identity.CA) != t.CAFingerprint || identity.Usable(time.Now()) != nil ||
-			(&membership.Membership{Identity: identity}).IsAcceptedBy(ctx, t.Masters) {
-			return ""
-		}
-		return identity.ID
-	}
-	var names []string
+	var names, outDirs []string
+	keepsServer := false
 	for _, role := range settings.ServerRoles {
-		if name := out(p.findIdentityDir(role)); name != "" && p.roles[role] {
-			names = append(names, name)
+		dirs := p.chunks.Disks
+		if role == lcfs.RoleMaster {
+			dirs = []string{p.master.Dir}
+		}
+		for _, dir := range dirs {
+			name, isOut := checkIdentity(ctx, dir, t)
+			keepsServer = keepsServer || (name != "" && !isOut)
+			if isOut && p.roles[role] {
+				names, outDirs = append(names, name), append(outDirs, dir)
+			}
 		}
 	}
 	if len(names) > 0 {
-		return cli.Fail("join the cluster", fmt.Errorf("the cluster has taken out this machine's %s", strings.Join(names, " and ")),
-			"run "+p.quoteLeaveCommand()+", which deletes the old data, and then this again")
+		remedy := "run " + p.quoteLeaveCommand() + ", which deletes the old data, and then this again"
+		if keepsServer { // that command would erase this server, too
+			remedy = "stop its service, empty only " + strings.Join(outDirs, " and ") + ", and run this again"
+		}
+		return cli.Fail("join the cluster",
+			fmt.Errorf("the cluster has taken out this machine's %s", strings.Join(slices.Compact(names), " and ")), remedy)
 	}
+	_, isOut := checkIdentity(ctx, p.memberDir(t.CID), t)
 	identity, err := pki.Load(p.memberDir(t.CID))
-	p.clientIsOut = out(p.memberDir(t.CID)) != "" || err == nil && pki.Fingerprint(identity.CA) != t.CAFingerprint
+	p.clientIsOut = isOut || (err == nil && pki.Fingerprint(identity.CA) != t.CAFingerprint)
 	return nil
+}
+
+// checkIdentity returns the name that a directory has in the token's cluster, or "", and whether the
+// cluster has taken it out.
+func checkIdentity(ctx context.Context, dir string, t pki.Token) (name string, isOut bool) {
+	identity, err := pki.Load(dir)
+	if err != nil || pki.Fingerprint(identity.CA) != t.CAFingerprint {
+		return "", false
+	}
+	if host.IsReplacedMaster(dir) { // the masters accept its name if its successor has that name, too
+		return identity.ID, true
+	}
+	return identity.ID, identity.Usable(time.Now()) == nil &&
+		!(&membership.Membership{Identity: identity}).IsAcceptedBy(ctx, t.Masters)
 }
 
 func (p *machinePlan) hasMasterOf(cid lcfs.ClusterID) bool {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +52,31 @@ func TestJoinBesideRemovedServer(t *testing.T) {
 	})
 	if err := joinAs(lcfs.RoleClient); err != nil {
 		t.Errorf("as a client: %v", err)
+	}
+}
+
+// TestJoinBesideReplacedMaster: the successor has the old master's name, and so refuses no call.
+// The remedy must spare the chunkserver.
+func TestJoinBesideReplacedMaster(t *testing.T) {
+	ca, addr := startRefusingMaster(t, lcfs.AccessDenied)
+	p := &machinePlan{stateDir: t.TempDir(), roles: map[lcfs.Role]bool{lcfs.RoleMaster: true}}
+	p.master.Dir, p.chunks.Disks = t.TempDir(), []string{t.TempDir()}
+	old, err := ca.NewIdentity(lcfs.RoleMaster, "master-1", time.Now())
+	if err == nil {
+		err = errors.Join(old.Save(p.master.Dir), os.WriteFile(filepath.Join(p.master.Dir, "replaced"), nil, 0o600))
+	}
+	kept, err2 := ca.NewIdentity(lcfs.RoleChunkserver, "chunkserver-1", time.Now())
+	if err = errors.Join(err, err2); err == nil {
+		err = kept.Save(p.chunks.Disks[0])
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = p.checkRemovedIdentities(t.Context(),
+		pki.Token{CID: ca.CID(), CAFingerprint: ca.Fingerprint(), Masters: []string{addr}})
+	if err == nil || !strings.Contains(err.Error(), "master-1") ||
+		!strings.Contains(err.Error(), "empty only "+p.master.Dir+",") {
+		t.Errorf("the machine joins with %v", err)
 	}
 }
 

@@ -144,6 +144,9 @@ func (o *restoreOptions) restoreBackup(cmd *cobra.Command, path string) error {
 			"give a file of 'lcfs backup', or an offsite destination; your own files come back with 'lcfs restore-files PATH --from WHEN', a key with 'lcfs key restore'")
 	}
 	defer f.Close()
+	if err := settings.RefuseUnmountedDisk(c.Dir); err != nil {
+		return cli.Fail(what, err, "")
+	}
 	owners, seen, err := o.passphrase.LoadOwnerKeys(cmd.Context(), o.stateDir, o.key)
 	if err != nil {
 		return err
