@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -16,11 +17,11 @@ import (
 	"lcfs/chunkserver/internal/store"
 	"lcfs/internal/reach"
 	"lcfs/internal/status"
-	"lcfs/internal/version"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/ownaddr"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 )
 
@@ -67,7 +68,7 @@ func (s *Server) runControlLoop(ctx context.Context) (err error) {
 			return false
 		}
 		hasReached = hasReached || c.stream != nil
-		s.log.Info("no control stream", "master", master.Addr, "err", ended)
+		s.logLostStream(master.Addr, ended)
 		if leave.confirmsRemoval(c, time.Now()) {
 			err = lcfs.E("run chunkserver", lcfs.Unauthenticated, fmt.Errorf("%s %w", s.id, ErrLeft))
 			return false
@@ -89,6 +90,15 @@ func (s *Server) runControlLoop(ctx context.Context) (err error) {
 		return min(leastPause<<min(rounds-1, 10), longestPause)
 	})
 	return err
+}
+
+// logLostStream warns of a reason that does not pass by itself.
+func (s *Server) logLostStream(addr string, why error) {
+	level := slog.LevelInfo
+	if lcfs.KindOf(why) == lcfs.VersionMismatch {
+		level = slog.LevelWarn
+	}
+	s.log.Log(context.Background(), level, "no control stream", "master", addr, "err", why)
 }
 
 // addOwnMachine adds the masters' ports on this machine. If all machines have new addresses, a
@@ -132,10 +142,10 @@ type controlStream struct {
 func (c *controlStream) makeHello(gossipAddr string) *wire.Attach {
 	hello := &wire.Attach{Boot: c.s.store.Boot(), Addr: c.s.Addr(), Gossip: gossipAddr, Zone: c.s.cfg.Zone,
 		Version: protocol, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process,
-		AnswersIntroduction: true}
+		AnswersIntroduction: true, Shards: true}
 	newest := c.s.store.NewestLeader()
 	hello.Incarnation, hello.Term, hello.Proof = newest.Incarnation, newest.Term, newest.Proof[:]
-	hello.Shards, hello.Position, hello.Build = true, &wire.LogPosition{}, cmp.Or(c.s.cfg.Version, version.Current())
+	hello.Position, hello.Build = &wire.LogPosition{}, cmp.Or(c.s.cfg.Version, version.Current())
 	if err := proto.Unmarshal(c.s.store.Position.Get(), hello.Position); err != nil {
 		c.s.log.Warn("the stored position of the masters' log is invalid", "err", err)
 		hello.Position = nil
@@ -154,6 +164,9 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 		return wire.FromStatus(err)
 	}
 	master.Reached()
+	if err := master.CheckRelease(ctx); err != nil {
+		return err
+	}
 	hello := c.makeHello(gossipAddr)
 	// if Send fails, Recv returns the reason
 	_ = c.stream.Send(&wire.Report{Body: &wire.Report_Attach{Attach: hello}})

@@ -38,7 +38,7 @@ func (r *duplicateGuard) yieldToDuplicate(ctx context.Context, c *controlStream,
 			s.log.Error(advice, "server", s.id, "addr", s.Addr(), "err", ended)
 			r.notifyKeptOut(ended)
 		}
-	case rest > 0: // an older leader lets the two take turns
+	case rest > 0: // the two take turns
 		s.log.Error(advice, "server", s.id, "addr", s.Addr(), "pause", rest)
 	}
 	if rest > 0 {

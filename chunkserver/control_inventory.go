@@ -16,7 +16,7 @@ const (
 )
 
 // reportReplicas reports this server's replicas to a new leader: as sums over ranges of chunk ids
-// if the leader supports that, and otherwise one by one. It offers those in quarantine first,
+// if the leader has its sums, and otherwise one by one. It offers those in quarantine first,
 // and goes on with that until ctx ends.
 func (c *controlStream) reportReplicas(ctx context.Context, a *wire.Attached) {
 	told := &offers{chunks: map[lcfs.ChunkID]bool{}}

@@ -44,6 +44,13 @@ func (m *fakeMaster) Stream(s grpc.BidiStreamingServer[wire.Report, wire.Order])
 	return nil
 }
 
+// presentRelease passes client.CheckRelease.
+type presentRelease struct{ wire.UnimplementedAdminServer }
+
+func (presentRelease) GetLineage(context.Context, *wire.LineageRequest) (*wire.LineageReply, error) {
+	return &wire.LineageReply{}, nil
+}
+
 func startMaster(t *testing.T, ca *pki.CA) (m *fakeMaster, addr string) {
 	id, err := ca.NewIdentity(lcfs.RoleMaster, "master-1", time.Now())
 	check(t, err)
@@ -53,6 +60,7 @@ func startMaster(t *testing.T, ca *pki.CA) (m *fakeMaster, addr string) {
 	m = &fakeMaster{streams: make(chan *fakeStream)}
 	g := grpc.NewServer(grpc.Creds(wire.ServerCreds()))
 	wire.RegisterControlServer(g, m)
+	wire.RegisterAdminServer(g, presentRelease{})
 	go func() { _ = g.Serve(forGRPC) }()
 	t.Cleanup(func() { g.Stop(); forRaft.Close() })
 	return m, l.Addr().String()

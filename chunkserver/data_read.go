@@ -138,7 +138,7 @@ func (s *Server) serveLeaves(c *wire.DataConn, f wire.Frame, r *store.Replica) e
 		return s.reply(c, f, err, nil)
 	}
 	f.Offset, f.Form = length, erasure.Form{}
-	if c.Ticket.Role == lcfs.RoleChunkserver { // a mount that knows no shards refuses a Form
+	if c.Ticket.Role == lcfs.RoleChunkserver { // a mount has the form from the chunk's row
 		f.Form = r.Part().Form
 	}
 	return s.reply(c, f, nil, appendHashes([]byte{byte(tree)}, leaves))

@@ -39,11 +39,7 @@ func (v *Volume) JudgeAside(ctx context.Context, q undoplan.AsideRequest) (*undo
 		if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {
 			return nil, err
 		}
-		page, err := aside.Judge(ctx, cfg)
-		if err == nil && q.Machine != "" && !q.SkipsSearch {
-			page.Loss = "this lcfs is older than the mount, and takes no snapshot first; use the mount's version"
-		}
-		return page, err
+		return aside.Judge(ctx, cfg)
 	})
 }
 
@@ -83,8 +79,7 @@ func listInos(numbers []uint64) (inos []lcfs.Ino) {
 }
 
 // findOpenInodes returns a machine for each of the inodes that a mount has open or mapped. Kind
-// Unsupported: the leader runs an older release. Kind Busy: a mount is silent, so the result may
-// lack its files.
+// Busy: a mount is silent, so the result may lack its files.
 func (v *Volume) findOpenInodes(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]string, error) {
 	const op, page = "find open files", 4096
 	machines, err := v.newEditReader().ListMachines(ctx)
@@ -95,9 +90,6 @@ func (v *Volume) findOpenInodes(ctx context.Context, inos []lcfs.Ino) (map[lcfs.
 	var silent error
 	for part := range slices.Chunk(inos, page) {
 		found, err := v.session.FindOpen(ctx, part)
-		if lcfs.KindOf(err) == lcfs.Unsupported {
-			err = lcfs.Errorf(op, lcfs.Unsupported, "a master runs an older release").WithRemedy("upgrade all masters")
-		}
 		if err != nil {
 			return nil, err
 		}

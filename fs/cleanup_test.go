@@ -86,9 +86,6 @@ func TestCutOffWorkInLostFound(t *testing.T) {
 			}) {
 				l.Errorf("%s: %+v", end, page)
 			}
-			if page.Loss == "" { // the request lacks SkipsSearch
-				l.Error("a command of 0.5 would remove damage without a snapshot")
-			}
 		})
 	}
 }

@@ -20,10 +20,8 @@ const (
 )
 
 // SetCompression sets the rule for the files below dir, which is the volume's root or the top of a
-// project. The rule belongs to the directory, and outlasts DeleteProject. Once a rule has been on,
-// mounts of lcfs 0.4 and older can never open the volume again. Kinds:
+// project. The rule belongs to the directory, and outlasts DeleteProject. Kinds:
 //   - NotPermitted: the rule would change, and this member lacks the key that made the volume.
-//   - VersionMismatch: an older mount or master runs; the error names it.
 //   - NotFound: the directory is removed.
 //   - Invalid: c has another value than the three constants.
 func (v *Volume) SetCompression(ctx context.Context, dir lcfs.Ino, c Compression) error {
@@ -53,9 +51,6 @@ func (v *Volume) SetCompression(ctx context.Context, dir lcfs.Ino, c Compression
 	case !v.cfg.Keys.HasRoot():
 		return lcfs.Errorf(opCompression, lcfs.NotPermitted, "only the key that made the volume can change a rule "+
 			"for compression").WithRemedy("run the command on the machine that made the volume")
-	case c == CompressionOn && !v.session.Welcome().Compression:
-		return lcfs.Errorf(opCompression, lcfs.VersionMismatch, "the master that leads runs lcfs 0.4 or older").
-			WithRemedy("upgrade and restart the masters")
 	}
 	_ = v.ops.Persist(ctx) // earlier bytes keep the old rule; programs get the error of a loss
 	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {

@@ -23,8 +23,8 @@ type (
 	DirCursor = metadata.DirCursor
 )
 
-// Files gives access to the files of a volume without the kernel. It has a method for each request of
-// the kernel. A mount's operations rely on the kernel to check their arguments, so these methods
+// Files gives access to the files of a volume without the kernel. It has a method for each request
+// of the kernel. A mount's operations rely on the kernel to check their arguments, so these methods
 // check them first. Kind Invalid means that the kernel would never have passed such an argument.
 //
 // Files works on inode numbers. Most programs want [Root], which works on paths.

@@ -120,7 +120,7 @@ func (r *Verification) addChunk(row *wire.ChunkRow, errs []error) {
 	}
 	r.Chunks++
 	r.Good += len(good)
-	wanted := int(min(row.Wanted, lcfs.MaxReplicas)) // 0 from a leader of an earlier release
+	wanted := int(min(row.Wanted, lcfs.MaxReplicas))
 	enough, away := wanted > 0 && code.Margin(good)+1 >= wanted, false
 	for i, err := range errs {
 		replica, kind := row.Replicas[i], lcfs.KindOf(err)
@@ -183,7 +183,7 @@ func (in *inspector) authenticateChunkRow(row *wire.ChunkRow) error {
 
 // closeChunk closes a chunk that this mount still writes to, and waits until its replicas on
 // serving chunkservers have the same length. The leader closes a chunk of another mount only after
-// verifyReplica has read it; a leader of 0.4 leaves it open.
+// verifyReplica has read it.
 func (in *inspector) closeChunk(ctx context.Context, row *wire.ChunkRow, wasRead bool) (*wire.ChunkRow, error) {
 	const patience = 20 * time.Second
 	id := lcfs.ChunkID(row.Id)

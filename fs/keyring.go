@@ -65,7 +65,7 @@ func (c *currentKeyring) Rekeyed(b []byte) {
 }
 
 // installOwnKeyring takes a keyring that the masters have accepted from this mount, unless a later
-// one has arrived meanwhile. Masters of the first release do not announce keyrings.
+// one has arrived meanwhile.
 func (c *currentKeyring) installOwnKeyring(k *keys.Keyring) error {
 	c.renewing.Lock()
 	defer c.renewing.Unlock()

@@ -43,10 +43,7 @@ type Place struct {
 
 // Slots lists the slots of the current keyring, each with its mounts.
 func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
-	k, err := v.fetchCurrentKeyring(ctx)
-	if err != nil {
-		return nil, err
-	}
+	k := v.Keyring()
 	places, err := v.listMemberMounts(ctx)
 	if err != nil {
 		return nil, err
@@ -78,23 +75,8 @@ func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
 	return list, nil
 }
 
-// Nameless lists the mounts that name no member. They run the first release, and they end when the
-// volume's key changes.
-func (v *Volume) Nameless(ctx context.Context) (list []Place, err error) {
-	places, err := v.listMemberMounts(ctx)
-	for _, p := range places {
-		if len(p.Member) == 0 {
-			list = append(list, placeOf(p))
-		}
-	}
-	return list, err
-}
-
-// listMemberMounts returns the members' mounts, or none if the leader runs the first release.
+// listMemberMounts returns the members' mounts.
 func (v *Volume) listMemberMounts(ctx context.Context) ([]*wire.Place, error) {
-	if !v.session.Welcome().Members {
-		return nil, nil
-	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go v.cancelIfSuspended(ctx, cancel)
@@ -168,11 +150,8 @@ func (v *Volume) OnlyReads() bool { return v.cfg.ReadOnly }
 // Rotate changes the volume's key and removes the slots of the recipients in gone. All mounts seal
 // later writes with the new key. The removed members do not get that key, and lose access within
 // seconds. Config.Keys must hold the volume's root key. The error kinds are those of
-// keys.Keyring.Rotate, and Unsupported if the masters run a release that cannot remove members.
+// keys.Keyring.Rotate.
 func (v *Volume) Rotate(ctx context.Context, gone ...string) error {
-	if !v.session.Welcome().Members {
-		return lcfs.Errorf("change the key", lcfs.Unsupported, "the master that leads runs lcfs 0.1")
-	}
 	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		var ids []uint64
 		for _, s := range k.Slots() {
@@ -198,15 +177,13 @@ func (v *Volume) changeKeyring(ctx context.Context, next func(*keys.Keyring) (*k
 	}
 	var refused error
 	for tried := uint64(0); ; {
-		k, err := v.fetchCurrentKeyring(ctx)
-		if err != nil {
-			return err
-		}
+		k := v.Keyring()
 		if refused != nil && k.Serial() == tried {
 			return refused
 		}
 		tried = k.Serial()
-		if k, err = next(k); err == nil {
+		k, err := next(k)
+		if err == nil {
 			err = v.putKeyring(ctx, k.Bytes())
 		}
 		if err == nil {
@@ -216,23 +193,4 @@ func (v *Volume) changeKeyring(ctx context.Context, next func(*keys.Keyring) (*k
 			return err
 		}
 	}
-}
-
-// fetchCurrentKeyring returns the masters' current keyring. Masters of the first release send it
-// only to new sessions, so for them fetchCurrentKeyring opens one.
-func (v *Volume) fetchCurrentKeyring(ctx context.Context) (*keys.Keyring, error) {
-	if v.session.Welcome().Members {
-		return v.Keyring(), nil
-	}
-	cfg := v.cfg
-	cfg.Name = "keyring"
-	other, err := connectVolume(ctx, cfg)
-	if err != nil {
-		return nil, err
-	}
-	k, err := keys.ParseKeyring(other.session.Welcome().Keyring)
-	if err == nil {
-		err = k.Verify(v.ID(), v.Keyring().Generation(), v.Keyring().Serial())
-	}
-	return k, errors.Join(err, other.shutDown(ctx))
 }

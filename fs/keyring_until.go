@@ -16,12 +16,8 @@ const expireEvery = 2 * time.Second
 
 // AdmitUntil adds a member whose key expires, or changes the time of a member; see
 // keys.Keyring.AdmitUntil. From that time on the masters refuse the member, and the next writing
-// mount with the root key removes it as Rotate does. Kind Unsupported if a master is too old.
+// mount with the root key removes it as Rotate does.
 func (v *Volume) AdmitUntil(ctx context.Context, until time.Time, rights uint8, label, recipient, member string) error {
-	if !until.IsZero() && !v.session.Welcome().TimeLimits {
-		return lcfs.Errorf("limit the key's time", lcfs.Unsupported, "the master that leads would ignore the time").
-			WithRemedy("upgrade and restart the masters")
-	}
 	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.AdmitUntil(v.cfg.Keys, until, rights, label, recipient, member)
 	})

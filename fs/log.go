@@ -23,7 +23,7 @@ type (
 // Log returns the changes at or below a path, which need not exist any more. Error kinds:
 //   - NotFound: the path, the snapshot or the machine is unknown.
 //   - Limit: too many files have changed since the newest snapshot. The text names the machines.
-//   - Unsupported: the mount shows no snapshots, or a master runs an older release.
+//   - Unsupported: the mount shows no snapshots.
 //   - Busy: snapshots were deleted during each of several tries.
 func (v *Volume) Log(ctx context.Context, q LogQuery) (Log, error) {
 	ctx = metadata.ForFewInodes(ctx)

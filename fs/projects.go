@@ -35,7 +35,6 @@ type ProjectChange struct {
 //   - Invalid: a value is out of range, or the name is that of lost+found.
 //   - Limit: there are too many projects, or they lie too deep.
 //   - Quota: the outer project is full.
-//   - Unsupported: a master runs an older release.
 func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	c ProjectChange) (lcfs.ProjectID, error) {
 	const op = "create project"
@@ -120,12 +119,12 @@ func (v *Volume) DeleteProject(ctx context.Context, id lcfs.ProjectID) error {
 
 // Projects lists the projects in the order of their numbers. Their use lacks the changes that
 // other mounts have not committed yet. A further volume is itself a project, which only the
-// operator can change. Kind Unsupported: a master runs an older release.
+// operator can change.
 func (v *Volume) Projects(ctx context.Context) ([]Project, error) {
 	v.ops.CommitGrowth(ctx)
 	all, err := v.session.Projects(ctx)
 	status.MarkCompression(all, v.Keyring(), v.RootIno())
-	return all, explainOldMaster(err)
+	return all, err
 }
 
 // sendProjectCommand sends a command about a project.
@@ -134,16 +133,7 @@ func (v *Volume) sendProjectCommand(ctx context.Context, cmd *wire.Command) (*wi
 		return nil, lcfs.Errorf("change projects", lcfs.NotPermitted, "this mount is read-only").
 			WithRemedy("use a mount that may write")
 	}
-	r, err := v.session.Do(ctx, cmd)
-	return r, explainOldMaster(err)
-}
-
-func explainOldMaster(err error) error {
-	if lcfs.KindOf(err) == lcfs.Unsupported {
-		return lcfs.Errorf("use projects", lcfs.Unsupported, "a master runs a release without projects").
-			WithRemedy("upgrade all masters")
-	}
-	return err
+	return v.session.Do(ctx, cmd)
 }
 
 // InSnapshots reports whether an inode number from stat(2) belongs to the snapshots.

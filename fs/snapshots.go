@@ -71,7 +71,7 @@ const maxTag = 128 // bytes in the tag of a temporary snapshot
 //   - NotPermitted: this member may manage no projects, or the mount is read-only.
 //   - Invalid: the tag is empty, or longer than 128 bytes.
 //   - Limit: the session or the volume has too many temporary snapshots.
-//   - Unsupported: the mount shows no snapshots, or the leader runs an older release.
+//   - Unsupported: the mount shows no snapshots.
 func (v *Volume) TakeTemporarySnapshot(ctx context.Context, tag string) (string, error) {
 	const op = "take a temporary snapshot"
 	if err := checkTag(op, tag); err != nil {
@@ -85,10 +85,7 @@ func (v *Volume) TakeTemporarySnapshot(ctx context.Context, tag string) (string,
 			WithRemedy("use a mount that may write")
 	}
 	name, err := v.session.TakeTemporary(ctx, v.cfg.Keys.HashTag(tag))
-	if lcfs.KindOf(err) == lcfs.Unsupported {
-		return "", lcfs.Errorf(op, lcfs.Unsupported, "a master runs lcfs 0.2 or older").
-			WithRemedy("upgrade all masters")
-	} else if err != nil {
+	if err != nil {
 		return "", err
 	}
 	dir, err := v.snapshots.Dir(ctx) // the cached list has the new snapshot from now on
@@ -106,17 +103,13 @@ func (v *Volume) TakeTemporarySnapshot(ctx context.Context, tag string) (string,
 // serves 'lcfs clean-up'. Error kinds:
 //   - NotPermitted: this member may not write, or the volume's snapshots are off.
 //   - Limit: the volume has too many such snapshots.
-//   - Unsupported: the mount shows no snapshots, or a master runs an older release.
+//   - Unsupported: the mount shows no snapshots.
 func (v *Volume) TakeCleanUpSnapshot(ctx context.Context) (SnapshotInfo, error) {
 	const op = "take the snapshot of a clean-up"
 	if !v.ShowsSnapshots() {
 		return SnapshotInfo{}, ErrNoSnapshots
 	}
 	name, err := v.session.TakeCleanUp(ctx)
-	if lcfs.KindOf(err) == lcfs.Unsupported {
-		err = lcfs.Errorf(op, lcfs.Unsupported, "a master runs lcfs 0.5 or older, or does not answer").
-			WithRemedy("upgrade all masters")
-	}
 	if err != nil {
 		return SnapshotInfo{}, err
 	}

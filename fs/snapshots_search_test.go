@@ -21,7 +21,6 @@ type searchRig struct {
 	t               *testing.T
 	v               *Volume
 	counted         Config
-	isOld           atomic.Bool // the masters seem to be of 0.4
 	requests, bytes atomic.Int64
 }
 
@@ -35,12 +34,6 @@ func newSearchRig(t *testing.T) *searchRig {
 	r.counted = startHostileProxy(t, cfg, dir, func(up *wire.Up) {
 		if up.GetKeepAlive() == nil {
 			r.requests.Add(1)
-		}
-		if q := up.GetListEdits(); q != nil && r.isOld.Load() {
-			q.Named = nil
-		}
-		if up.GetFindNames() != nil && r.isOld.Load() {
-			up.Body = nil
 		}
 	}, func(d *wire.Down) { r.bytes.Add(int64(proto.Size(d))) })
 	return r
@@ -150,10 +143,6 @@ func testSearchCosts(t *testing.T) {
 	r.wantAtMost("ten times the changes", r.measure("base", "flat", 3000), few, 2) // both list 5,000 names
 	r.counted.MemoryLimit = 0
 	r.wantAtMost("changes elsewhere", r.measure("base", "mine", 102), quiet, 1.5)
-
-	r.isOld.Store(true)
-	r.measure("base", "mine", 102)
-	r.wantDirs(linked.Ino, mine, home)
 }
 
 func (r *searchRig) wantDirs(ino lcfs.Ino, want ...lcfs.Ino) {

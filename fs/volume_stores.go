@@ -17,7 +17,7 @@ const releasePause = 100 * time.Millisecond
 // The words of a handover.Guard.
 const (
 	guardSince       = iota
-	guardOnlyStopped // only the mappings of stopped programs still need it; 0.5 ignores this
+	guardOnlyStopped // only the mappings of stopped programs still need it
 )
 
 // pageCache is the kernel, which holds the stores through mappings.

@@ -170,7 +170,7 @@ func testAuthorityLeavesOut(t *testing.T) {
 	c.CertificateLife = time.Minute
 	m, _ := startNew(t, c)
 	prepareServer(t, m, "cs-1")
-	f := newMount(t, m) // which renews nothing, like older releases
+	f := newMount(t, m) // which renews nothing
 	f.connect(&wire.Hello{})
 	before := m.authority.Secrets()
 	if _, err := replaceAuthority(t, m, false, nil); !errors.Is(err, lcfs.Invalid) ||

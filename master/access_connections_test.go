@@ -110,7 +110,7 @@ func testNameThatLeft(t *testing.T, m *Master, network client.Network) {
 			return err
 		}
 		// reading shows it
-		_ = s.Send(&wire.Report{Body: &wire.Report_Attach{Attach: &wire.Attach{Boot: 7, Addr: "127.0.0.1:1"}}})
+		_ = s.Send(reportAttach(&wire.Attach{Boot: 7, Addr: "127.0.0.1:1"}))
 		for o, err := s.Recv(); ; o, err = s.Recv() {
 			if err != nil {
 				return err

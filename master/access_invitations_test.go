@@ -66,7 +66,7 @@ func testInvitations(t *testing.T) {
 		t.Fatal(err)
 	}
 	keyless := newMountAs(t, m, guest)
-	if d := keyless.connect(&wire.Hello{}); d.Kind != uint32(lcfs.Unauthenticated) {
+	if d := keyless.helloAs(mustGet(keys.NewIdentity())); d.Kind != uint32(lcfs.Unauthenticated) {
 		t.Errorf("the token alone gives a session: %v", d)
 	}
 	if n, err := m.leading.Load().issuer.RevokeTokens(); n != 2 || err != nil {

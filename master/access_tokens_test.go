@@ -8,9 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-
 	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
@@ -134,27 +131,6 @@ func testSeatsAreForgotten(t *testing.T) {
 	})
 }
 
-// A server of 'lcfs cluster join' has a client's certificate, but must not pass for a mount of the
-// first release, which could remove files.
-func TestMachineWithoutKey(t *testing.T) { inVirtualTime(t, testMachineWithoutKey) }
-
-func testMachineWithoutKey(t *testing.T) {
-	m, _, owner := startWithVolume(t)
-	f := newMount(t, m)
-	var err error
-	f.identity, _, err = memnet.Of(t).Enrol(t.Context(), sharedToken(t, m, lcfs.RoleMachine, 1), lcfs.RoleClient,
-		"", "", "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if d := f.connect(&wire.Hello{}); d.Kind != uint32(lcfs.Unauthenticated) {
-		t.Errorf("without a key: %v", d)
-	}
-	if d := f.helloAs(owner); d.Kind != 0 {
-		t.Errorf("with a key: %v", d)
-	}
-}
-
 // The client of a server's machine goes with the server, and so does the token that it knows.
 func TestRemoveMachine(t *testing.T) { inVirtualTime(t, testRemoveMachine) }
 
@@ -201,29 +177,6 @@ func testPrecheck(t *testing.T) {
 	_, err = memnet.Of(t).Precheck(t.Context(), sharedToken(t, m, lcfs.RoleClient, 1), probe)
 	if !errors.Is(err, lcfs.Invalid) {
 		t.Errorf("a client has the master connect to its addresses: %v", err)
-	}
-}
-
-// TestPrecheckBesideOlderMaster: the token's first master does not know the call, the second does.
-func TestPrecheckBesideOlderMaster(t *testing.T) { inVirtualTime(t, testPrecheckBesideOlderMaster) }
-
-func testPrecheckBesideOlderMaster(t *testing.T) {
-	m, _ := startNew(t, testConfig(t))
-	l, err := memnet.Of(t).Listen("127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	older := grpc.NewServer(grpc.Creds(credentials.NewTLS(m.self.Dir.Identity.ServerTLSEnrol(lcfs.RoleMaster))))
-	defer older.Stop()
-	go func() { _ = older.Serve(l) }()
-	token := sharedToken(t, m, lcfs.RoleChunkserver, 1)
-	token.Masters = []string{l.Addr().String()}
-	if _, err := memnet.Of(t).Precheck(t.Context(), token, nil); !errors.Is(err, lcfs.VersionMismatch) {
-		t.Errorf("the older master alone: %v", err)
-	}
-	token.Masters = append(token.Masters, m.Addr())
-	if _, err := memnet.Of(t).Precheck(t.Context(), token, nil); err != nil {
-		t.Errorf("both masters: %v", err)
 	}
 }
 

@@ -27,7 +27,7 @@ func withChunk(t *testing.T) (*Master, *fakeMount, *fakeServer, *wire.ChunkRow) 
 	f.connect(&wire.Hello{})
 	f.format()
 	s := newServer(t, m, "cs-1", 1)
-	harness.Await(t, "the server to be told", func() bool { return len(f.servers.Load().GetServers()) == 1 })
+	harness.Await(t, "the server to be told", func() bool { return len(f.servers.Load().ids) == 1 })
 	return m, f, s, f.openChunk().GetResult().Rows.Chunks[0]
 }
 
@@ -52,7 +52,7 @@ func testOldInventory(t *testing.T) {
 		}
 		return o
 	}
-	say(&wire.Report{Body: &wire.Report_Attach{Attach: &wire.Attach{Boot: 1, Addr: s.addr}}})
+	say(reportAttach(&wire.Attach{Boot: 1, Addr: s.addr}))
 	for next().GetPeers() == nil { // the last of its welcome
 	}
 
@@ -116,7 +116,7 @@ func testRangesAreEnough(t *testing.T) {
 	stream := openControl(t, m, s.identity)
 	sum := meta.ReplicaSum(k.Chunk, lcfs.Epoch(row.Replicas[0].Epoch), k.Length, k.Root)
 	for _, r := range []*wire.Report{
-		{Body: &wire.Report_Attach{Attach: &wire.Attach{Boot: 1, Addr: s.addr}}},
+		reportAttach(&wire.Attach{Boot: 1, Addr: s.addr}),
 		{Body: &wire.Report_HeldRanges{HeldRanges: &wire.HeldRanges{Done: true,
 			Ranges: []uint64{meta.RangeOf(k.Chunk)}, Replicas: []uint32{1}, Sums: []uint64{sum}}}},
 	} {

@@ -62,16 +62,13 @@ func (d *duplicateCheck) askMasters(ctx context.Context, addrs ...string) bool {
 	return d.stopIfOriginalFound(d.m.self.AskForOriginal(ctx, d.m.self.OriginalQuestion(), addrs...))
 }
 
-// askOverConn returns nil if the master at conn finds no original, or is too old to look for one.
+// askOverConn returns nil if the master at conn finds no original.
 func (d *duplicateCheck) askOverConn(ctx context.Context, conn grpc.ClientConnInterface) error {
 	r, err := wire.NewAdminClient(conn).FindOriginal(ctx, d.m.self.OriginalQuestion())
 	if d.stopIfOriginalFound(r) {
 		return d.duplicateError(r)
 	}
-	if err = wire.FromStatus(err); lcfs.KindOf(err) == lcfs.VersionMismatch {
-		return nil
-	}
-	return err
+	return wire.FromStatus(err)
 }
 
 func (d *duplicateCheck) duplicateError(original *wire.FindOriginalReply) error {

@@ -129,8 +129,8 @@ func testOriginalKeepsPlaceUnderNewLeader(t *testing.T) {
 	}
 	m, _ = start(t, c)
 	second := openControl(t, m, original.identity)
-	if err := second.Send(&wire.Report{Body: &wire.Report_Attach{Attach: &wire.Attach{Boot: 2,
-		Addr: "127.0.0.1:1"}}}); err != nil {
+	if err := second.Send(reportAttach(&wire.Attach{Boot: 2, Process: 2,
+		Addr: "127.0.0.1:1"})); err != nil {
 		t.Fatal(err)
 	}
 	<-pinged

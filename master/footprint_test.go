@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"io"
 	"sync"
 	"testing"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"lcfs/master/internal/footprint"
-	"lcfs/master/internal/mounts"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -173,7 +171,7 @@ func testSizeOfDecodedMessages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow with the race detector")
 	}
-	m, _, _ := startWithVolume(t)
+	m, _ := startNew(t, testConfig(t)) // without a volume, no client is a member
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 	get := func(names int) (answered bool) {
@@ -188,70 +186,5 @@ func testSizeOfDecodedMessages(t *testing.T) {
 	}
 	if get(footprint.Limit / 100) {
 		t.Error("the master decodes more than the limit")
-	}
-}
-
-// The queues of all sessions of a client without a key share the limit.
-func TestQueuesOfOneCertificate(t *testing.T) { inVirtualTime(t, testQueuesOfOneCertificate) }
-
-func testQueuesOfOneCertificate(t *testing.T) {
-	const size, each = 4 << 20, mounts.MaxKept/(4<<20) - 1
-	m, _ := startNew(t, testConfig(t))
-	holder := newMount(t, m)
-	holder.connect(&wire.Hello{})
-	if holder.awaitUnasked().GetGrant() == nil { // all requests of other mounts wait for this lease
-		t.Fatal("a lone mount got no lease")
-	}
-	identity := join(t, m, lcfs.RoleClient, "")
-	for range footprint.Limit/(size*each) + 1 {
-		f := newMountAs(t, m, identity)
-		f.connect(&wire.Hello{})
-		for range each {
-			f.say(&wire.Up{Body: &wire.Up_Get{Get: &wire.Get{Names: []*wire.Name{{Name: make([]byte, size)}}}}})
-		}
-		f.say(&wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{}}}) // never waits
-		if _, answered := <-f.answers; !answered {
-			return
-		}
-	}
-	t.Error("the master keeps all requests")
-}
-
-func TestSessionsWithoutKey(t *testing.T) { inVirtualTime(t, testSessionsWithoutKey) }
-
-func testSessionsWithoutKey(t *testing.T) {
-	m, _, owner := startWithVolume(t)
-	identity := join(t, m, lcfs.RoleClient, "")
-	mount := func() *fakeMount {
-		return newMountAs(t, m, identity)
-	}
-	var f *fakeMount
-	for range mounts.MaxKeyless {
-		f = mount()
-		if d := f.connect(&wire.Hello{}); d.Kind != 0 {
-			t.Fatal(d)
-		}
-	}
-	if d := mount().connect(&wire.Hello{}); d.Kind != uint32(lcfs.Limit) {
-		t.Errorf("one more: %v", d)
-	}
-	if d := f.connect(&wire.Hello{}); d.Kind != 0 {
-		t.Fatalf("a session cannot go on: %v", d)
-	}
-	lane, err := dialTLS(t, m.Addr(), identity.ClientTLS(lcfs.RoleMaster, "", pki.ProtoLane))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer lane.Close()
-	_, _ = lane.Write(append(f.sid[:], f.welcome.Lane...)) // the read shows a failure
-	if _, err := io.ReadFull(lane, make([]byte, 1)); err == nil {
-		t.Error("a session without a key has a lane")
-	}
-	if d := mount().helloAs(owner); d.Kind != 0 {
-		t.Errorf("one more with a key: %v", d)
-	}
-	m.leading.Load().mounts.End(f.sid, "the test says so")
-	if d := mount().connect(&wire.Hello{}); d.Kind != 0 {
-		t.Errorf("after the end of a session: %v", d)
 	}
 }

@@ -69,7 +69,7 @@ func newCheckedCluster(t *testing.T, servers, replicas int, change ...func(*Conf
 	}
 	// Tests take a shorter list for the news that a server has died.
 	harness.Await(t, "the mount to hear of all servers", func() bool {
-		return len(w.mount.servers.Load().GetServers()) == servers
+		return len(w.mount.servers.Load().ids) == servers
 	})
 	return w
 }
@@ -128,15 +128,10 @@ func (w *checkedCluster) write(size int, closed bool) uint64 {
 	}
 	row := d.GetResult().Rows.Chunks[0]
 	harness.Await(w.t, "the mount to hear of the chunk's servers", func() bool {
-		list := w.mount.servers.Load()
-		w.data.SetServers(list)
-		return !slices.ContainsFunc(row.Replicas, func(r *wire.Replica) bool {
-			return !slices.ContainsFunc(list.GetServers(), func(s *wire.Server) bool {
-				return s.Id == r.Server &&
-					len(s.Ticket) > 0
-			})
-		})
+		ids := w.mount.servers.Load().ids
+		return !slices.ContainsFunc(row.Replicas, func(r *wire.Replica) bool { return !slices.Contains(ids, r.Server) })
 	})
+	w.tellServers()
 	block := make([]byte, size+lcfs.BlockOverhead+w.garbage)
 	_, _ = rand.NewChaCha8([32]byte{byte(row.Id)}).Read(block)
 	length := lcfs.ChunkHeaderSize + len(block)
@@ -175,6 +170,13 @@ func (w *checkedCluster) write(size int, closed bool) uint64 {
 	}
 	w.chunks = append(w.chunks, row.Id)
 	return row.Id
+}
+
+// tellServers gives w.data the chunkservers of which the mount has heard.
+func (w *checkedCluster) tellServers() {
+	for _, update := range w.mount.servers.Load().updates {
+		w.data.SetServers(update)
+	}
 }
 
 // awaitHealthy waits until every chunk has exactly so many replicas, all good, on servers that run,
@@ -216,7 +218,7 @@ func (w *checkedCluster) listUnhealthy(replicas int) (list []string) {
 // listWrongReplicas reads every replica from its disk and names those that differ.
 func (w *checkedCluster) listWrongReplicas() (list []string) {
 	w.t.Helper()
-	w.data.SetServers(w.mount.servers.Load())
+	w.tellServers()
 	for _, row := range w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks {
 		for _, r := range row.Replicas {
 			length, leaves, err := w.data.Leaves(w.t.Context(), row, lcfs.ServerID(r.Server))

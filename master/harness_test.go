@@ -1,10 +1,12 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,10 +21,10 @@ import (
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 	"lcfs/test/harness/memnet"
-	"lcfs/test/harness/oldkeys"
 )
 
 const patience = harness.Patience
@@ -120,10 +122,40 @@ type fakeMount struct {
 	id      uint64
 	answers chan *wire.Down // that were asked for, but for keep-alives
 	unasked chan *wire.Down // but for lists of servers
-	servers atomic.Pointer[wire.Servers]
+	servers atomic.Pointer[serverList]
 	warned  atomic.Bool // of scarce room, by the last answer to a keep-alive
 	// the newest that the masters have sent
 	position atomic.Pointer[wire.LogPosition]
+}
+
+// serverList has the chunkservers of which a mount has heard.
+type serverList struct {
+	ids     []string
+	updates []*wire.Servers // from the last whole list on
+}
+
+// apply returns the list after an update.
+func (l *serverList) apply(update *wire.Servers) *serverList {
+	change := mustGet(update.Changes())
+	if change.Whole {
+		l = &serverList{}
+	}
+	ids := slices.DeleteFunc(slices.Clone(l.ids), func(id string) bool { return slices.Contains(change.Gone, id) })
+	for _, s := range change.Servers {
+		if !slices.Contains(ids, s.Id) {
+			ids = append(ids, s.Id)
+		}
+	}
+	return &serverList{ids, append(slices.Clip(l.updates), update)}
+}
+
+// creatorKeys has a *keys.Identity for each lcfs.ClusterID.
+var creatorKeys sync.Map
+
+// creatorKey returns the key with which format makes the cluster's first volume.
+func (f *fakeMount) creatorKey() *keys.Identity {
+	key, _ := creatorKeys.LoadOrStore(f.identity.CID, mustGet(keys.NewIdentity()))
+	return key.(*keys.Identity)
 }
 
 // done is a command with its first answer.
@@ -137,11 +169,24 @@ func newMount(t testing.TB, m *Master) *fakeMount {
 }
 
 func newMountAs(t testing.TB, m *Master, identity *pki.Identity) *fakeMount {
-	return &fakeMount{t: t, identity: identity, addr: m.Addr(), network: memnet.Of(t), sid: lcfs.NewSessionID()}
+	f := &fakeMount{t: t, identity: identity, addr: m.Addr(), network: memnet.Of(t), sid: lcfs.NewSessionID()}
+	f.servers.Store(&serverList{})
+	return f
 }
 
-// connect opens a stream and says hello. The answer is the welcome, or a refusal.
+// connect is sendHello with this version and the creator's key, unless h has others.
 func (f *fakeMount) connect(h *wire.Hello) *wire.Down {
+	f.t.Helper()
+	h.Build = cmp.Or(h.Build, version.Current())
+	if h.Member == nil {
+		h.Member, h.Proof = f.creatorKey().Sign(keys.Claim{CID: f.identity.CID, Session: f.sid, Machine: f.identity.ID})
+	}
+	return f.sendHello(h)
+}
+
+// sendHello opens a stream and says hello. The answer is the welcome, or a refusal. Without
+// h.Leases, the mount returns each lease on a directory at once.
+func (f *fakeMount) sendHello(h *wire.Hello) *wire.Down {
 	f.t.Helper()
 	if f.cancel != nil {
 		f.cancel()
@@ -173,13 +218,14 @@ func (f *fakeMount) connect(h *wire.Hello) *wire.Down {
 	}
 	if f.welcome = d.GetWelcome(); f.welcome != nil {
 		f.answers, f.unasked = make(chan *wire.Down, 10000), make(chan *wire.Down, 100)
-		go f.read(f.stream, f.answers, f.unasked)
+		go f.read(f.stream, f.answers, f.unasked, h.Leases)
 		go f.keepAlive(ctx, f.stream)
 	}
 	return d
 }
 
-func (f *fakeMount) read(s grpc.BidiStreamingClient[wire.Up, wire.Down], answers, unasked chan *wire.Down) {
+func (f *fakeMount) read(s grpc.BidiStreamingClient[wire.Up, wire.Down], answers, unasked chan *wire.Down,
+	keepsLeases bool) {
 	defer close(answers)
 	for {
 		d, err := s.Recv()
@@ -191,7 +237,10 @@ func (f *fakeMount) read(s grpc.BidiStreamingClient[wire.Up, wire.Down], answers
 		}
 		switch {
 		case d.GetServers() != nil:
-			f.servers.Store(d.GetServers())
+			f.servers.Store(f.servers.Load().apply(d.GetServers()))
+		case !keepsLeases && len(d.GetGrant().GetDirs()) > 0:
+			f.send(s, &wire.Up{Body: &wire.Up_Returned{Returned: &wire.Returned{Dirs: d.GetGrant().Dirs}}})
+		case !keepsLeases && len(d.GetRecall().GetDirs()) > 0: // these are returned already
 		case d.GetAlive() != nil:
 			f.warned.Store(d.GetAlive().Scarce)
 		case d.Id == 0:
@@ -294,15 +343,11 @@ func commit(c *meta.Commit) *wire.Command {
 	return &wire.Command{Body: &wire.Command_Commit{Commit: c.Append(nil)}}
 }
 
-// format makes the volume, with its keyring and the root directory, and returns its owner. The
-// keyring is that of 0.4, so mounts need no key.
+// format makes the volume, with its keyring and the root directory, and returns its owner.
 func (f *fakeMount) format() *keys.Identity {
 	f.t.Helper()
-	id, err := keys.NewIdentity()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	ring, err := oldkeys.Format(id)
+	id := f.creatorKey()
+	ring, err := keys.Format(id, keys.DefaultParams())
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -397,6 +442,12 @@ func prepareServer(t testing.TB, m *Master, id string) *fakeServer {
 	return s
 }
 
+// reportAttach returns the first message of a chunkserver of this version, unless a has another.
+func reportAttach(a *wire.Attach) *wire.Report {
+	a.Build = cmp.Or(a.Build, version.Current())
+	return &wire.Report{Body: &wire.Report_Attach{Attach: a}}
+}
+
 func (s *fakeServer) attach(m *Master, boot uint64) {
 	s.t.Helper()
 	conn, err := memnet.Of(s.t).Master(s.identity)(m.Addr())
@@ -412,7 +463,7 @@ func (s *fakeServer) attach(m *Master, boot uint64) {
 		s.t.Fatal(err)
 	}
 	reports := []*wire.Report{
-		{Body: &wire.Report_Attach{Attach: &wire.Attach{Boot: boot, Addr: s.addr, Position: s.position}}},
+		reportAttach(&wire.Attach{Boot: boot, Addr: s.addr, Position: s.position}),
 		{Body: &wire.Report_Inventory{Inventory: &wire.Inventory{Done: true}}},
 		{Body: &wire.Report_Usage{Usage: s.usage.Load()}},
 	}
@@ -535,6 +586,5 @@ func chunkRootOf(header, content []byte) lcfs.Hash {
 	return tree.Root()
 }
 
-// settle proposes a command of the leader's own. Tests that were written for the first release know
-// it by this name.
+// settle proposes a command of the leader's own.
 func (l *leader) settle(cmd state.Command) (*state.Result, error) { return l.term.Propose(cmd) }

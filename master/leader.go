@@ -54,7 +54,7 @@ func (m *Master) beginTerm(ctx context.Context, number uint64) (*leader, error) 
 	l := &leader{m: m, log: log, newMaster: make(chan struct{}, 1)}
 	l.term = term.New(ctx, term.Config{Number: number, ID: m.self.ID, CID: m.CID(), State: m.self.State,
 		Node: m.self.Node, Log: log, Clock: m.cfg.now, Secrets: m.authority.Secrets, Masters: m.self.Masters,
-		Ask: m.self.Ask, Streams: &m.streams})
+		Streams: &m.streams})
 	l.rollback = newRollback(l)
 	l.issuer = &access.Issuer{Term: l.term, Self: m.self, Gate: m.gate, Authority: m.authority,
 		TellMasters: l.announceMasters,
@@ -77,7 +77,6 @@ func (m *Master) beginTerm(ctx context.Context, number uint64) (*leader, error) 
 	l.term.Go(l.runSweeps)
 	l.term.Go(l.countMetadata)
 	l.term.Go(l.reconcileMembers)
-	l.term.Go(l.term.RaiseVersion)
 	l.term.NoteHost(m.self.ID, status.ThisHost())
 	l.term.Go(l.term.StoreHosts)
 	m.leading.Store(l)
@@ -132,14 +131,17 @@ func (l *leader) stop() {
 	l.log.Info("no longer leading")
 }
 
-// ensureClusterAndSelf makes sure that the state has the cluster and this master's row. A private
-// master also ends the sessions of its earlier runs.
+// ensureClusterAndSelf makes sure that the state has the cluster, its version and this master's
+// row. A private master also ends the sessions of its earlier runs.
 func (l *leader) ensureClusterAndSelf() error {
 	if !l.term.ReadCluster() {
 		if err := l.createCluster(); err != nil {
 			return err
 		}
 		l.term.ReadCluster()
+	}
+	if err := l.raiseClusterVersion(); err != nil {
+		return err
 	}
 	if err := l.m.authority.ReadSecrets(); err != nil {
 		return err

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"lcfs/internal/synclog"
-	"lcfs/internal/version"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/datadir"
@@ -26,6 +25,7 @@ import (
 	"lcfs/pkg/inside"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wait"
 )
 
@@ -207,6 +207,9 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 		return errors.Join(err, forRaft.Close())
 	}
 	if err := m.CheckPrivate(); err != nil {
+		return errors.Join(err, forRaft.Close())
+	}
+	if err := m.refuseOlderMasters(ctx); err != nil {
 		return errors.Join(err, forRaft.Close())
 	}
 	if m.duplication.askAtRecordedAddr(ctx) {

@@ -20,10 +20,6 @@ func (l *leader) registerMaster(id lcfs.ServerID, r *wire.EnrolRequest) error {
 	if !ok || row.State == state.ServerLeft || id == l.term.ID {
 		return lcfs.Errorf("register master", lcfs.Unauthenticated, "%s is not a member any more", id)
 	}
-	if err := l.issuer.RefuseOlderMaster(r); err != nil {
-		l.log.Warn("master not registered", "server", id, "err", err)
-		return err
-	}
 	l.term.NoteHost(id, r.Host)
 	want := row
 	want.State, want.Addr, want.RaftID = state.ServerAlive, state.CleanText(r.Addr), state.CleanText(r.RaftId)

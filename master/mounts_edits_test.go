@@ -11,8 +11,7 @@ import (
 	"lcfs/test/harness"
 )
 
-// TestMachineKeepsItsLabel has a machine come back without its key. The key is then renamed
-// and removed.
+// TestMachineKeepsItsLabel renames a machine's key, and removes it.
 func TestMachineKeepsItsLabel(t *testing.T) { inVirtualTime(t, testMachineKeepsItsLabel) }
 
 func testMachineKeepsItsLabel(t *testing.T) {
@@ -30,7 +29,6 @@ func testMachineKeepsItsLabel(t *testing.T) {
 		})
 	}
 	harness.Await(t, "the machine's names", isListed)
-	guest.connect(&wire.Hello{})
 	label = "laptop"
 	k = mustGet(k.RenameSlot(owner, key.Recipient(), label))
 	boss.must(putKeyring(k))
@@ -48,7 +46,6 @@ func testBadRequestsForEdits(t *testing.T) {
 	m, _, owner := startWithVolume(t)
 	f := projectMount{fakeMount: newMount(t, m)}
 	f.helloAs(owner)
-	m.leading.Load().term.ClusterReaches(state.WithEdits)
 	for want, q := range map[lcfs.Kind]*wire.ListEdits{
 		0:          {After: []byte("x"), Only: []uint64{1<<64 - 1, 0, 0}},
 		lcfs.Stale: {Since: 7},

@@ -12,6 +12,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 	"lcfs/test/harness/memnet"
@@ -83,7 +84,7 @@ func testMembersOnly(t *testing.T) {
 	for i := range guests {
 		guests[i], k = inviteMember(t, m, k, owner)
 	}
-	boss, stays, leaves, old, absent := newMount(t, m), newMount(t, m), newMount(t, m), newMount(t, m), newMount(t, m)
+	boss, stays, leaves, absent := newMount(t, m), newMount(t, m), newMount(t, m), newMount(t, m)
 	as := []*keys.Identity{owner, guests[0], guests[1], guests[1]}
 	for i, f := range []*fakeMount{boss, stays, leaves, absent} {
 		// the first may get the lease on the volume, and has to work
@@ -92,9 +93,6 @@ func testMembersOnly(t *testing.T) {
 		}
 	}
 	absent.cancel() // its session goes on
-	if d := old.connect(&wire.Hello{}); d.Kind != 0 {
-		t.Fatalf("a mount of the first release is refused: %v", d)
-	}
 
 	next, err := k.Rotate(owner, k.Slots()[2].ID)
 	if err != nil {
@@ -102,7 +100,6 @@ func testMembersOnly(t *testing.T) {
 	}
 	boss.must(putKeyring(next))
 	leaves.fencedSoon()
-	old.fencedSoon()
 	told := stays.awaitUnasked().GetWelcome()
 	if got, err := keys.ParseKeyring(told.GetKeyring()); err != nil || got.Serial() != next.Serial() ||
 		len(told.Masters) == 0 {
@@ -121,8 +118,9 @@ func testMembersOnly(t *testing.T) {
 			return f.helloWith(guests[1],
 				&wire.Hello{Lease: 1})
 		}, nil, lcfs.Fenced},
-		"somebody who does not say who": {func(f *fakeMount) *wire.Down { return f.connect(&wire.Hello{}) }, nil,
-			lcfs.VersionMismatch},
+		"somebody who does not say who": {func(f *fakeMount) *wire.Down {
+			return f.sendHello(&wire.Hello{Build: version.Current()})
+		}, nil, lcfs.Unauthenticated},
 		"with the signature of another": {func(f *fakeMount) *wire.Down { return f.helloWithForgedClaim(guests[0], guests[1]) },
 			nil, lcfs.Unauthenticated},
 		"with what a member once has said": {func(f *fakeMount) *wire.Down { return f.helloWithClaimOf(stays, guests[0]) }, nil,
@@ -221,8 +219,7 @@ func hasLastMount(m *Master, id *keys.Identity) (yes bool) {
 	return yes
 }
 
-// TestVisitNotedLater goes on with a session that began when some master was too old to note whose
-// it is.
+// TestVisitNotedLater goes on with a session whose member the log has not recorded.
 func TestVisitNotedLater(t *testing.T) { inVirtualTime(t, testVisitNotedLater) }
 
 func testVisitNotedLater(t *testing.T) {
@@ -256,7 +253,7 @@ func testAway(t *testing.T) {
 	}
 	const shared, his = "client-0000000000000001", "client-0000000000000002"
 	sessions := map[string]lcfs.SessionID{}
-	for _, machine := range []string{shared, his, "old"} {
+	for _, machine := range []string{shared, his} {
 		sessions[machine] = lcfs.NewSessionID()
 		must(&state.BeginSession{Session: state.Session{SID: sessions[machine], Client: machine}})
 	}
@@ -266,19 +263,6 @@ func testAway(t *testing.T) {
 	}
 	boss := newMount(t, m)
 	boss.helloAs(owner)
-	nameless := func() (n int) {
-		boss.say(&wire.Up{Body: &wire.Up_Members{Members: &wire.Members{}}})
-		for _, p := range boss.next().GetMembers().GetPlaces() {
-			if len(p.Member) == 0 {
-				n++
-			}
-		}
-		return n
-	}
-	if n := nameless(); n != 1 {
-		t.Errorf("%d mounts of the first release, want the silent one", n)
-	}
-
 	next, err := k.Rotate(owner, k.Slots()[2].ID, k.Slots()[3].ID)
 	if err != nil {
 		t.Fatal(err)
@@ -300,9 +284,6 @@ func testAway(t *testing.T) {
 	}
 	if !hasLastMount(m, stays) {
 		t.Error("who stays is forgotten")
-	}
-	if n := nameless(); n != 0 {
-		t.Errorf("%d mounts of the first release would end, though nobody serves them any more", n)
 	}
 }
 
@@ -425,9 +406,6 @@ func testReader(t *testing.T) {
 		}
 	}
 	harness.Await(t, "the record of the mount", func() bool { return hasLastMount(m, reader) })
-	if d := other.connect(&wire.Hello{}); d.Kind != uint32(lcfs.VersionMismatch) {
-		t.Errorf("a mount that does not say whose it is gets %v", d)
-	}
 	for name, c := range map[string]struct {
 		by   *fakeMount
 		want lcfs.Kind
@@ -436,28 +414,6 @@ func testReader(t *testing.T) {
 		m.self.State.View(func(v *state.View) { err = admin.CheckWriter(v, c.by.identity.ID) })
 		if lcfs.KindOf(err) != c.want {
 			t.Errorf("a snapshot by the %s: %v", name, err)
-		}
-	}
-}
-
-// TestForgeable names mounts of releases whose extents do not say with which key their bytes are
-// sealed, while these are connected.
-func TestForgeable(t *testing.T) { inVirtualTime(t, testForgeable) }
-
-func testForgeable(t *testing.T) {
-	m, _ := startNew(t, testConfig(t))
-	old, present := newMount(t, m), newMount(t, m)
-	old.connect(&wire.Hello{})
-	present.connect(&wire.Hello{BindsKeys: true})
-	for _, s := range m.leading.Load().reporter.Status().Mounts {
-		if want := s.ID == old.sid.String(); s.Forgeable != want {
-			t.Errorf("of the older mount: %v; named: %v", want, s.Forgeable)
-		}
-	}
-	old.connect(&wire.Hello{BindsKeys: true}) // as after an upgrade
-	for _, s := range m.leading.Load().reporter.Status().Mounts {
-		if s.Forgeable {
-			t.Error("a mount is named that is up to date")
 		}
 	}
 }

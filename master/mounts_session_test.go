@@ -85,7 +85,7 @@ func testAnswersAreLost(t *testing.T) {
 	owner := f.format()
 	f.helloWith(owner, &wire.Hello{Projects: true})
 	one, two := newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1)
-	harness.Await(t, "both servers to be told", func() bool { return len(f.servers.Load().GetServers()) == 2 })
+	harness.Await(t, "both servers to be told", func() bool { return len(f.servers.Load().ids) == 2 })
 	ino := f.newRange()
 	root, _ := f.inode(lcfs.RootIno)
 	write(t, f, ino, "synced", one, two)

@@ -87,7 +87,7 @@ func (m *Master) registerWithLeader(ctx context.Context) {
 		}
 		addr := m.self.FindLeader(ctx)
 		if others := m.self.OtherMasters(); addr == "" && len(others) > 0 {
-			addr = others[n%len(others)] // a far master answers too late, and an old one does not say that it leads
+			addr = others[n%len(others)] // a far master answers too late
 		}
 		if addr == "" {
 			continue

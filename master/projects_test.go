@@ -179,8 +179,7 @@ func TestProjectRight(t *testing.T) { inVirtualTime(t, testProjectRight) }
 func testProjectRight(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	member, k := inviteMember(t, m, k, owner)
-	boss, guest, nameless := newProjectMount(t, m, owner), newProjectMount(t, m, member), newMount(t, m)
-	nameless.connect(&wire.Hello{Projects: true})
+	boss, guest := newProjectMount(t, m, owner), newProjectMount(t, m, member)
 	id, _ := boss.project(lcfs.RootIno, 10)
 	refused := func(f *fakeMount) {
 		t.Helper()
@@ -199,7 +198,6 @@ func testProjectRight(t *testing.T) {
 		}
 		boss.must(putKeyring(k))
 	}
-	refused(nameless)
 	refused(guest.fakeMount)
 	guest.must(reserveFiles(id, 0, 1)) // needs no right
 	setRight(true)
@@ -348,7 +346,6 @@ func testReservationsExpire(t *testing.T) {
 	}
 	began := time.Now()
 	reserve(1, time.Hour, true)
-	older := reserve(2, time.Hour, false)
 	reserve(4, 0, true)
 	reserve(8, time.Hour, false) // its mount may still be looking for the new leader
 	live := reserve(16, time.Hour, false)
@@ -356,60 +353,15 @@ func testReservationsExpire(t *testing.T) {
 	m, _ = start(t, c)
 	f.rejoin(m)
 	live.rejoin(m)
-	older.addr = m.Addr()
-	older.helloWith(f.id, &wire.Hello{}) // a worker of an older release has taken over
 	if !f.makeRoom(id) && time.Since(began) < sessions.SilentLimit {
 		t.Error("the leader has finished before it knows all open files")
 	}
 	var p state.Project
 	m.self.State.View(func(v *state.View) { p, _ = v.Project(lcfs.ProjectID(id)) })
-	if got := p.Reserved.Files; got&3 != 0 || got != 4+8+16 && time.Since(began) < sessions.SilentLimit {
+	if got := p.Reserved.Files; got&1 != 0 || got != 4+8+16 && time.Since(began) < sessions.SilentLimit {
 		t.Errorf("%d files stay reserved, want 28", got)
 	}
 	if r := f.must(reserveFiles(id, 0, 3)).Reservation; r.Held.Files != 3 {
 		t.Errorf("reserved before all sessions have said hello: %v", r)
-	}
-}
-
-// TestOlderMountsGetNoWriteLease covers the leader that has created the project, and the next one.
-func TestOlderMountsGetNoWriteLease(t *testing.T) { inVirtualTime(t, testOlderMountsGetNoWriteLease) }
-
-func testOlderMountsGetNoWriteLease(t *testing.T) {
-	c := testConfig(t)
-	m, stop := startNew(t, c)
-	f := projectMount{fakeMount: newMount(t, m)}
-	f.connect(&wire.Hello{})
-	f.id = f.format()
-	older := newProjectMount(t, m, f.id)
-	f.rejoin(m) // returns the volume lease
-	hello := func(h *wire.Hello) {
-		h.Leases, older.addr = true, m.Addr()
-		older.helloWith(f.id, h)
-	}
-	getsLease := func(projects bool, dir lcfs.Ino) bool {
-		hello(&wire.Hello{Projects: projects})
-		older.get(&wire.Get{Inodes: []uint64{uint64(dir)}, Alone: true})
-		defer hello(&wire.Hello{}) // returns the lease
-		return slices.ContainsFunc(older.unaskedSoFar(), func(d *wire.Down) bool { return d.GetGrant().GetWrite() })
-	}
-	if !getsLease(false, lcfs.RootIno) {
-		t.Error("no lease before the first project")
-	}
-	_, top := f.project(lcfs.RootIno, 0)
-	for term := range 2 {
-		if getsLease(false, top) || !getsLease(true, top) {
-			t.Errorf("term %d: the lease does not depend on the hello", term)
-		}
-		for dir, want := range map[lcfs.Ino]bool{lcfs.RootIno: false, top: true} {
-			hello(&wire.Hello{Write: []uint64{uint64(dir)}})
-			if got := older.unaskedSoFar(); want != (len(got) > 0 && got[0].GetRecall() != nil) {
-				t.Errorf("term %d: after a claim of directory %d: %v", term, dir, got)
-			}
-		}
-		if term == 0 {
-			stop()
-			m, _ = start(t, c)
-			f.rejoin(m)
-		}
 	}
 }

@@ -57,7 +57,7 @@ func testLifeOfAChunk(t *testing.T) {
 		t.Errorf("a chunk without chunkservers: %v", d)
 	}
 	one, two := newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1)
-	harness.Await(t, "both servers to be told", func() bool { return len(f.servers.Load().GetServers()) == 2 })
+	harness.Await(t, "both servers to be told", func() bool { return len(f.servers.Load().ids) == 2 })
 	ino := f.newRange()
 
 	row, made := write(t, f, ino, "synced", one, two)
@@ -140,7 +140,7 @@ func testDeadServerIsReplaced(t *testing.T) {
 	open := f.openChunk().GetResult().Rows.Chunks[0]
 	two.stop()
 	stopped := time.Now()
-	harness.Await(t, "the server to be dead", func() bool { return len(f.servers.Load().Servers) == 1 })
+	harness.Await(t, "the server to be dead", func() bool { return len(f.servers.Load().ids) == 1 })
 	if c := f.get(&wire.Get{Chunks: []uint64{open.Id}}).Chunks; len(c) > 0 && c[0].State == uint32(state.ChunkOpen) {
 		t.Error("a chunk of a dead server is still open")
 	}

@@ -50,8 +50,6 @@ func testCodingIsReported(t *testing.T) {
 			t.Errorf("%s is %d, want %d", name, value, want)
 		}
 	}
-	newMount(t, w.m).connect(&wire.Hello{})
-	harness.Await(t, "the status to name the old mount", reports("lcfs 0.2 or older runs here:/mnt/test"))
 }
 
 // TestDrainPausesCoding: no conversion competes with a drain, even for a chunk on other servers.

@@ -404,7 +404,7 @@ func testHoursLater(t *testing.T) {
 	}
 	w.mount.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: growing}}})
 	w.stopServer(0) // so that something has to be copied, and found superfluous
-	harness.Await(t, "its death", func() bool { return len(w.mount.servers.Load().Servers) == 2 })
+	harness.Await(t, "its death", func() bool { return len(w.mount.servers.Load().ids) == 2 })
 	harness.Await(t, "copies", func() bool {
 		for _, row := range w.mount.get(&wire.Get{Chunks: w.chunks}).Chunks {
 			good := slices.DeleteFunc(row.Replicas,

@@ -150,30 +150,18 @@ func (w *checkedCluster) extend(chain *client.Chain, row *wire.ChunkRow, first [
 	w.mount.must(commit(&meta.Commit{Chunks: []meta.ChunkCommit{k}}))
 }
 
-// read compares the bytes of a chunk with its root. An older mount sees no code and no shards, and
-// asks all servers for each leaf if none of them has all the bytes.
-func (w codingCluster) read(id uint64, older bool) error {
-	w.data.SetServers(w.mount.servers.Load())
+// read compares the bytes of a chunk with its root.
+func (w codingCluster) read(id uint64) error {
+	w.tellServers()
 	row := w.mount.get(&wire.Get{Chunks: []uint64{id}}).Chunks[0]
-	all, step := make([]byte, row.Length), row.Length
-	if older {
-		row.Code, step = nil, lcfs.LeafSize
-		for _, r := range row.Replicas {
-			r.Shard = 0
-		}
-	}
+	all := make([]byte, row.Length)
 	check := func(b []byte) error {
-		if len(b) == len(all) && chunkRootOf(nil, b) != lcfs.Hash(row.Root) {
+		if chunkRootOf(nil, b) != lcfs.Hash(row.Root) {
 			return lcfs.Errorf("read", lcfs.Corrupt, "another root")
 		}
 		return nil
 	}
-	for off := uint32(0); off < row.Length; off += step {
-		if err := w.data.Read(w.t.Context(), row, off, all[off:min(off+step, row.Length)], check); err != nil {
-			return err
-		}
-	}
-	return check(all)
+	return w.data.Read(w.t.Context(), row, 0, all, check)
 }
 
 // awaitAndCheckForm waits until a chunk has one of these forms, and checks each replica and the
@@ -183,25 +171,19 @@ func (w codingCluster) awaitAndCheckForm(id uint64, forms ...string) {
 	w.awaitForm(id, forms...)
 	harness.Await(w.t, "proofs of all replicas, and the chunk's bytes", func() bool { // servers may just have started
 		c := w.row(id)
-		return w.read(id, false) == nil && !slices.ContainsFunc(c.Replicas, func(r state.Replica) bool {
+		return w.read(id) == nil && !slices.ContainsFunc(c.Replicas, func(r state.Replica) bool {
 			return w.server(string(r.Server)).stop != nil && w.leader().servers.Prove(&c, r, wire.LeavesAnew) != nil
 		})
 	})
 }
 
-// TestShardsAndOlderMounts: a mount without shards holds conversions up, and one that comes later
-// reads a chunk at every step, even without the parity shard.
-func TestShardsAndOlderMounts(t *testing.T) { inVirtualTime(t, testShardsAndOlderMounts) }
+// TestReadsBesideShards reads a chunk during its conversion, and without its parity.
+func TestReadsBesideShards(t *testing.T) { inVirtualTime(t, testReadsBesideShards) }
 
-func testShardsAndOlderMounts(t *testing.T) {
+func testReadsBesideShards(t *testing.T) {
 	w := newCodingCluster(t, 4)
 	id, release := w.convertHalf()
-	older := newMount(t, w.m)
-	older.connect(&wire.Hello{})
-	if got := w.leader().mounts.WithoutShards(); !slices.Equal(got, []string{"here:/mnt/test"}) {
-		t.Errorf("the mounts without shards are %q", got)
-	}
-	if err := w.read(id, true); err != nil {
+	if err := w.read(id); err != nil {
 		t.Error("half converted:", err)
 	}
 	release()
@@ -220,12 +202,8 @@ func testShardsAndOlderMounts(t *testing.T) {
 	}
 	w.holdCopies(anyServer)
 	w.stopServer(slices.Index(w.servers, w.server(string(w.holder(id, 3)))))
-	if err := w.read(id, true); err != nil {
+	if err := w.read(id); err != nil {
 		t.Error("without parity:", err)
-	}
-	older.connect(&wire.Hello{Shards: true})
-	if got := w.leader().mounts.WithoutShards(); len(got) > 0 {
-		t.Errorf("after an upgrade, the mounts without shards are %q", got)
 	}
 }
 

@@ -14,7 +14,7 @@ func TestLonelyChunk(t *testing.T) { inVirtualTime(t, testLonelyChunk) }
 func testLonelyChunk(t *testing.T) {
 	w := newCheckedCluster(t, 2, 2)
 	w.stopServer(0)
-	harness.Await(t, "its death", func() bool { return len(w.mount.servers.Load().Servers) == 1 })
+	harness.Await(t, "its death", func() bool { return len(w.mount.servers.Load().ids) == 1 })
 	w.write(100_000, false)
 	w.start(0)
 	w.awaitHealthy(2)

@@ -9,6 +9,7 @@ import (
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 	"lcfs/test/harness/memnet"
@@ -24,7 +25,7 @@ func attachFrom(t *testing.T, m *Master, id, host string) {
 	defer conn.Close()
 	stream, err := wire.NewControlClient(conn).Stream(t.Context())
 	if err == nil {
-		attach := &wire.Attach{Boot: 1, Addr: "127.0.0.1:1", Host: host}
+		attach := &wire.Attach{Build: version.Current(), Boot: 1, Addr: "127.0.0.1:1", Host: host}
 		err = stream.Send(&wire.Report{Body: &wire.Report_Attach{Attach: attach}})
 	}
 	if err == nil {
@@ -43,7 +44,7 @@ func testHostsOfTheDead(t *testing.T) {
 	m, stop, masters := startThree(t, nil)
 	attachFrom(t, m, "chunkserver-10", "b")
 	attachFrom(t, m, "chunkserver-2", "c\x1b[2J")
-	attachFrom(t, m, "chunkserver-3", "") // an older release
+	attachFrom(t, m, "chunkserver-3", "")
 	here := " on " + status.ThisHost()
 	want := []string{"master-1" + here, "master-2" + here, "master-3" + here,
 		"chunkserver-2 on c??2J", "chunkserver-3", "chunkserver-10 on b"}

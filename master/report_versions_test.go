@@ -1,18 +1,20 @@
 package master
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"lcfs/internal/status"
-	"lcfs/internal/version"
 	"lcfs/master/internal/report"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 )
 
-// TestVersionsOfPeers has a chunkserver of 0.3, and a mount whose process changes.
+// TestVersionsOfPeers has a chunkserver, and a mount whose process changes.
 func TestVersionsOfPeers(t *testing.T) { inVirtualTime(t, testVersionsOfPeers) }
 
 func testVersionsOfPeers(t *testing.T) {
@@ -20,14 +22,14 @@ func testVersionsOfPeers(t *testing.T) {
 	attachFrom(t, m, "chunkserver-1", "b")
 	f := newMount(t, m)
 	for reported, want := range map[string]status.Build{
-		"":                              {Version: version.Unreported, NeedsRestart: true},
+		version.LastRelease:             {Version: version.LastRelease, NeedsRestart: true},
 		"99.0":                          {Version: "99.0"},
 		strings.Repeat("\x1b", 100_000): {Version: strings.Repeat("?", 64)},
 	} {
 		f.connect(&wire.Hello{Build: reported})
 		s := m.leading.Load().reporter.Status()
 		if s.Mounts[0].Build != want || s.Masters[0].Build != (status.Build{Version: version.Current()}) ||
-			s.Chunkservers[0].Version != version.Unreported {
+			s.Chunkservers[0].Version != version.Current() {
 			t.Errorf("%.9q gives %v, %v and %v", reported, s.Mounts[0].Build, s.Masters[0].Build, s.Chunkservers[0].Build)
 		}
 	}
@@ -38,11 +40,11 @@ func TestVersionsOfMasters(t *testing.T) { inVirtualTime(t, testVersionsOfMaster
 
 func testVersionsOfMasters(t *testing.T) {
 	m, stop, masters := startThree(t, nil, func(c *Config) {
-		if c.Version = "0.4"; c.ID == "master-3" {
-			c.Version = "0.5"
+		if c.Version = "0.6"; c.ID == "master-3" {
+			c.Version = "0.7"
 		}
 	})
-	want := []status.Build{{Version: "0.4", NeedsRestart: true}, {Version: "0.4", NeedsRestart: true}, {Version: "0.5"}}
+	want := []status.Build{{Version: "0.6", NeedsRestart: true}, {Version: "0.6", NeedsRestart: true}, {Version: "0.7"}}
 	matches := func(all []status.Master) bool {
 		return slices.EqualFunc(all, want, func(m status.Master, b status.Build) bool { return m.Build == b })
 	}
@@ -63,4 +65,32 @@ func testVersionsOfMasters(t *testing.T) {
 	next := nextLeader(t, masters).leading.Load()
 	want = want[1:]
 	harness.Await(t, "the versions on the next leader", func() bool { return matches(next.reporter.Status().Masters[1:]) })
+}
+
+// TestOlderPeersAreRefused sends the first messages of a mount and a chunkserver of 0.5.
+func TestOlderPeersAreRefused(t *testing.T) { inVirtualTime(t, testOlderPeersAreRefused) }
+
+func testOlderPeersAreRefused(t *testing.T) {
+	const old, remedy = "0.5+git20261231.072405.438f834d", "to 0.6 first"
+	m, _, _ := startWithVolume(t)
+	// A mount that has worked must wait, because it would drop its pending changes otherwise.
+	for want, h := range map[lcfs.Kind]*wire.Hello{
+		lcfs.VersionMismatch: {Build: old},
+		lcfs.Unavailable:     {Build: old, Position: &wire.LogPosition{}},
+	} {
+		if d := newMount(t, m).connect(h); lcfs.Kind(d.Kind) != want || !strings.Contains(d.Error, remedy) {
+			t.Errorf("a mount gets %v, want %v", d, want)
+		}
+	}
+	stream := openControl(t, m, join(t, m, lcfs.RoleChunkserver, "cs-1"))
+	// Recv has the reason if this fails
+	_ = stream.Send(reportAttach(&wire.Attach{Build: old, Addr: "127.0.0.1:1"}))
+	if _, err := stream.Recv(); lcfs.KindOf(wire.FromStatus(err)) != lcfs.VersionMismatch {
+		t.Errorf("a chunkserver gets %v", err)
+	}
+	s := m.leading.Load().reporter.Status()
+	isServed := len(s.Mounts) > 0 || s.Chunkservers[0].State == status.Alive
+	if isServed || !strings.Contains(fmt.Sprint(s.Reasons), remedy) {
+		t.Errorf("the status has %+v, %+v and %+v", s.Mounts, s.Chunkservers, s.Reasons)
+	}
 }

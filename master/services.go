@@ -23,6 +23,7 @@ import (
 	"lcfs/pkg/lane"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 )
 
@@ -326,6 +327,10 @@ func (s controlService) Stream(stream grpc.BidiStreamingServer[wire.Report, wire
 // admitChunkserver returns nil once the leader and a chunkserver have accepted each other.
 func (l *leader) admitChunkserver(stream grpc.BidiStreamingServer[wire.Report, wire.Order], id lcfs.ServerID,
 	a *wire.Attach) error {
+	if err := version.Check("attach chunkserver", string(id), a.Build); err != nil {
+		l.servers.NoteRefused(id, err)
+		return err
+	}
 	if err := l.refuseBesidePredecessor(); err != nil {
 		return err
 	}

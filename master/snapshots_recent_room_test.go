@@ -135,8 +135,9 @@ func TestRecentYieldAtOnce(t *testing.T) {
 			c.others.Store(c.server.usage.Load().Free - room)
 			c.reportDisk()
 			c.mustWrite(writer)
-			c.reportDisk()
-			time.Sleep(time.Minute)
+			for began := time.Now(); time.Since(began) < time.Minute; { // the room arrives bit by bit
+				c.reportDisk()
+			}
 			if !slices.Contains(snapshotNames(c.m), "hourly") {
 				t.Error("the hourly snapshot has gone, too")
 			}

@@ -156,10 +156,9 @@ func testTemporaryRight(t *testing.T) {
 	m, k, owner := startWithVolume(t)
 	member, k := inviteMember(t, m, k, owner)
 	boss, guest := newProjectMount(t, m, owner), newProjectMount(t, m, member)
-	nameless, reader := projectMount{newMount(t, m), nil}, projectMount{newMount(t, m), owner}
-	nameless.connect(&wire.Hello{})
+	reader := projectMount{newMount(t, m), owner}
 	reader.helloWith(owner, &wire.Hello{ReadOnly: true})
-	for _, f := range []projectMount{guest, nameless, reader} {
+	for _, f := range []projectMount{guest, reader} {
 		f.wantAnswer(takeTemporary(1), lcfs.NotPermitted)
 	}
 	k = boss.setRight(k, member, keys.RightOwnProjects)

@@ -18,7 +18,7 @@ func (l *leader) recordSuccession() error {
 		return err
 	}
 	own := l.term.Lineage()
-	if !own.AwaitsSuccession() || !l.term.ClusterReaches(state.WithSnapshots) {
+	if !own.AwaitsSuccession() {
 		return nil
 	}
 	if _, err := l.term.Propose(own.RecordSuccession()); err != nil {
@@ -35,7 +35,7 @@ func (l *leader) recordPredecessor() {
 	var stored state.Predecessor
 	l.term.View(func(v *state.View) { stored = v.Predecessor() })
 	heard := l.m.self.Predecessor()
-	if !heard.HasLeader || heard == stored || !l.term.ClusterReaches(state.WithSnapshots) {
+	if !heard.HasLeader || heard == stored {
 		return
 	}
 	if _, err := l.term.Propose(l.term.Lineage().RecordPredecessor(heard)); err != nil {

@@ -141,7 +141,7 @@ func tryToAttach(t *testing.T, m *Master, id string) error {
 	conn := mustGet(memnet.Of(t).Master(join(t, m, lcfs.RoleChunkserver, id))(m.Addr()))
 	defer conn.Close()
 	stream := mustGet(wire.NewControlClient(conn).Stream(t.Context()))
-	mustRestore(t, stream.Send(&wire.Report{Body: &wire.Report_Attach{Attach: &wire.Attach{Boot: 1, Addr: "127.0.0.1:1"}}}))
+	mustRestore(t, stream.Send(reportAttach(&wire.Attach{Boot: 1, Addr: "127.0.0.1:1"})))
 	_, err := stream.Recv()
 	return wire.FromStatus(err)
 }

@@ -3,7 +3,6 @@ package master
 import (
 	"time"
 
-	"lcfs/master/internal/local"
 	"lcfs/master/internal/state"
 )
 
@@ -12,26 +11,21 @@ const sweepEvery = 250 * time.Millisecond
 // runSweeps drives the changes that concern too many rows for one command, until the term ends.
 // After each step it leaves the log to other commands for as long as the step took.
 func (l *leader) runSweeps() {
-	l.repeatStep(&state.Sweep{}, state.WithSnapshots, (*state.View).NeedsSweep)
+	l.repeatStep(&state.Sweep{}, (*state.View).NeedsSweep)
 }
 
 // countMetadata is like runSweeps, for the metadata that projects had before an upgrade.
 func (l *leader) countMetadata() {
-	l.repeatStep(&state.CountMetadata{}, state.WithMetadataCounts, (*state.View).NeedsMetadataCount)
+	l.repeatStep(&state.CountMetadata{}, (*state.View).NeedsMetadataCount)
 }
 
-func (l *leader) repeatStep(step state.Command, needs state.ClusterVersion, hasWork func(*state.View) bool) {
+func (l *leader) repeatStep(step state.Command, hasWork func(*state.View) bool) {
 	due := func() (yes bool) {
 		l.term.View(func(v *state.View) { yes = hasWork(v) })
 		return yes && !l.term.Over()
 	}
-	for pause := sweepEvery; l.term.Sleep(pause); {
-		pause = sweepEvery
+	for l.term.Sleep(sweepEvery) {
 		if !due() {
-			continue
-		}
-		if !l.term.ClusterAtLeast(needs) { // an older master may stay for long
-			pause = local.AskTimeout
 			continue
 		}
 		for due() {

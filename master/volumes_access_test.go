@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -189,43 +188,4 @@ func testInvitationsStayInTheirVolume(t *testing.T) {
 			t.Errorf("the invitation to %d admits %s, %v", inviter.volume, name, err)
 		}
 	}
-}
-
-func TestOldClientLeavesTokenOfVolume(t *testing.T) {
-	inVirtualTime(t, testOldClientLeavesTokenOfVolume)
-}
-
-func testOldClientLeavesTokenOfVolume(t *testing.T) {
-	m, _ := startNew(t, testConfig(t))
-	made := mustGet(dialOperator(t, m).CreateVolume(t.Context(), &wire.CreateVolumeRequest{Name: "payroll"}))
-	token, issuer := mustGet(pki.ParseToken(made.Token)), m.leading.Load().issuer
-	_, csr, _ := pki.NewKeyAndCSR()
-	q := &wire.EnrolRequest{Secret: token.Secret[:], Role: uint32(token.Role), Csr: csr}
-	if _, err := issuer.Enrol(q); !errors.Is(err, lcfs.VersionMismatch) {
-		t.Fatalf("an old client joins with %v", err)
-	}
-	q.Volumes = true
-	mustGet(issuer.Enrol(q))
-}
-
-func TestOldMasterIsRefusedBesideVolumes(t *testing.T) {
-	inVirtualTime(t, testOldMasterIsRefusedBesideVolumes)
-}
-
-func testOldMasterIsRefusedBesideVolumes(t *testing.T) {
-	m, _ := startNew(t, testConfig(t))
-	l := m.leading.Load()
-	enrol := func() (*wire.EnrolReply, error) {
-		_, csr, _ := pki.NewKeyAndCSR()
-		token := sharedToken(t, m, lcfs.RoleMaster, 1)
-		return l.issuer.Enrol(&wire.EnrolRequest{Secret: token.Secret[:], Role: uint32(token.Role), Csr: csr})
-	}
-	early := mustGet(enrol())
-	mustGet(dialOperator(t, m).CreateVolume(t.Context(), &wire.CreateVolumeRequest{Name: "payroll"}))
-	_, joins := enrol()
-	registers := l.registerMaster(lcfs.ServerID(early.Id), &wire.EnrolRequest{Role: uint32(lcfs.RoleMaster)})
-	if !errors.Is(joins, lcfs.VersionMismatch) || !errors.Is(registers, lcfs.VersionMismatch) {
-		t.Errorf("an old master joins with %v, and registers with %v", joins, registers)
-	}
-	joinPaired(t, m, sharedToken(t, m, lcfs.RoleMachine, 1))
 }

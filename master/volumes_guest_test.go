@@ -343,9 +343,6 @@ func testDestroyedVolumeStaysClosed(t *testing.T) {
 	newServer(t, m, "a", 1)
 	newServer(t, m, "b", 1)
 	h, other := newHousehold(t, m, "hr"), newHousehold(t, m, "sales")
-	if d := other.helloAs(other.id); d.Kind != uint32(lcfs.VersionMismatch) {
-		t.Errorf("an older mount gets %v", d)
-	}
 	mustGet(m.leading.Load().settle(&state.DestroyVolume{Number: other.volume}))
 	stop()
 	m, _ = start(t, c)

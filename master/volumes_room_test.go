@@ -40,7 +40,11 @@ func newCrowdedCluster(t *testing.T, change ...func(*Config)) *crowdedCluster {
 		f(&cfg)
 	}
 	m, _ := startNew(t, cfg)
-	c := &crowdedCluster{t: t, m: m, leader: m.leading.Load(), server: newServer(t, m, "cs-1", 1)}
+	c := &crowdedCluster{t: t, m: m, leader: m.leading.Load(), server: prepareServer(t, m, "cs-1")}
+	var isUp atomic.Bool
+	isUp.Store(true)
+	c.server.dataPort(m.CID(), &isUp)
+	c.server.attach(m, 1)
 	c.first = newHousehold(t, m, "")
 	c.reportDisk()
 	return c

@@ -81,9 +81,9 @@ func testSuspendedVolumeRefusesNewWork(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	_, other, h := newHouseholds(t, m)
 	ctx, l, member, token := t.Context(), m.leading.Load(), dialAdminAs(t, m, h.identity), h.makeToken(1)
-	h.servers.Store(nil)
+	h.servers.Store(&serverList{})
 	h.greet(&wire.Hello{Servers: &wire.KnownServers{}})
-	harness.Await(t, "the list of chunkservers", func() bool { return h.servers.Load().GetKnown() != nil })
+	harness.Await(t, "the list of chunkservers", func() bool { return len(h.servers.Load().updates) > 0 })
 	h.setSuspended(t, m, true)
 	_, enrolled := h.enrol(t, token)
 	_, invited := member.OpenInvitation(ctx, h.signInviter(pki.Token{}))
@@ -98,7 +98,7 @@ func testSuspendedVolumeRefusesNewWork(t *testing.T) {
 		t.Errorf("a new mount gets %v", d)
 	}
 	// This mount's session had ended before; a permanent error would reach its programs.
-	if d := h.greet(&wire.Hello{Servers: h.servers.Load().Told()}); d.Kind != uint32(lcfs.Unavailable) {
+	if d := h.greet(&wire.Hello{Servers: h.servers.Load().updates[0].Told()}); d.Kind != uint32(lcfs.Unavailable) {
 		t.Errorf("a running mount with a new session gets %v", d)
 	}
 	other.newRange()

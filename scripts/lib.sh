@@ -212,10 +212,10 @@ apt_install() {
   $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y ${apt_options-} -o DPkg::Lock::Timeout=600 "$@" 9<&-
 }
 
-# version prints the version of this tree in the form that internal/version describes. Without git, that is the release alone.
+# version prints the version of this tree in the form that pkg/version describes. Without git, that is the release alone.
 version() {
   local name commit
-  name=$(sed -n 's/^const Release = "\(.*\)"$/\1/p' "$root/internal/version/version.go")
+  name=$(sed -n 's/^const Release = "\(.*\)"$/\1/p' "$root/pkg/version/version.go")
   # Sources without a .git of their own may lie inside another repository.
   if [ -e "$root/.git" ] && commit=$(git -C "$root" rev-parse --verify HEAD 2>/dev/null); then
     name+=+git$(TZ=UTC git -C "$root" log -1 --no-show-signature --date=format-local:%Y%m%d.%H%M%S --format=%cd).${commit:0:8}

@@ -28,9 +28,6 @@ type Setting struct {
 	Words    []string      // of a Word; the first is the default
 	Default  time.Duration // of an Age
 	TakesOff bool          // an Age takes "off" for 0
-	// Since is the release that all masters need for any value but the default, because an older
-	// leader would ignore the value. It is "" if that does no harm.
-	Since string
 
 	Meaning  string
 	Usual    string // values for examples and for the shell, with spaces between them

@@ -48,7 +48,7 @@ var (
 		Meaning:  "how chunks move from full chunkservers to empty ones: gentle, fast or off",
 		Usual:    "gentle fast off",
 		Synonyms: "rebalance balancer balancing"})
-	Coding = define(Setting{Name: "coding", Kind: Word, Words: []string{"off", "on"}, Since: "0.3",
+	Coding = define(Setting{Name: "coding", Kind: Word, Words: []string{"off", "on"},
 		Meaning:  "on or off: old chunks become shards, as safe as replicas in less room",
 		Usual:    "on off",
 		Synonyms: "ec erasure erasure-coding erasure-code parity"})
@@ -77,7 +77,7 @@ var (
 			return warnIf(isShorterTime(old, next),
 				"With a shorter backup-hold, the cluster may erase chunks that its backups need.")
 		}})
-	Protect = define(Setting{Name: "protect", Kind: Age, TakesOff: true, Since: "0.4",
+	Protect = define(Setting{Name: "protect", Kind: Age, TakesOff: true,
 		Meaning:  "how long scheduled snapshots stay, even if the disks are full; 0: off",
 		Usual:    "7d 30d 0",
 		Synonyms: "protection protect-snapshots immutable snapshot-lock",

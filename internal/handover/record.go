@@ -29,16 +29,15 @@ const (
 	OpenChunk  Kind = 19 // fs
 	madeChange Kind = 20 // see Note
 	Pages      Kind = 21 // fusefs: a file of which the kernel may have pages
-	KernelHold Kind = 22 // metadata: a removed inode that the kernel has; earlier releases ignore it
-	// Earlier releases ignore these, too.
-	Open     Kind = 23 // metadata: what the mount knows of an open inode beside its handles
-	Lost     Kind = 24 // filedata: lost bytes of a file that are not in lost+found yet
-	LostPart Kind = 25 // filedata: a range of these bytes
-	History  Kind = 26 // filedata: the versions of a File with pages from a mapping; 0.4 ignores it
-	Guard    Kind = 27 // fs: the kernel may have dirty pages from an ended session; 0.4 ignores it
-	LostLock Kind = 28 // ops: like Lock, for the locks of ended sessions; 0.4 ignores it
-	Unlocked Kind = 29 // ops: the versions of a file with such locks; only 0.5 writes it
-	Top      Kind = 30 // fusefs: the last known state of the mount's top; 0.5 ignores it
+	KernelHold Kind = 22 // metadata: a removed inode that the kernel has
+	Open       Kind = 23 // metadata: what the mount knows of an open inode beside its handles
+	Lost       Kind = 24 // filedata: lost bytes of a file that are not in lost+found yet
+	LostPart   Kind = 25 // filedata: a range of these bytes
+	History    Kind = 26 // filedata: the versions of a File with pages from a mapping
+	Guard      Kind = 27 // fs: the kernel may have dirty pages from an ended session
+	LostLock   Kind = 28 // ops: like Lock, for the locks of ended sessions
+	_          Kind = 29 // reserved
+	Top        Kind = 30 // fusefs: the last known state of the mount's top
 )
 
 // The words of a slot's head.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"time"
 
 	"lcfs/internal/election"
@@ -72,9 +71,6 @@ func LockAndRun(ctx context.Context, admin wire.AdminClient, c RunConfig) (_ Res
 
 func parseMemory(lock *wire.OffsiteLock) Memory {
 	m := Memory{lock.Incarnation, map[uint64]bool{}, time.Unix(0, lock.KnownUntil)}
-	if !lock.Remembers { // a master of 0.4
-		m.Until = time.Unix(0, math.MaxInt64)
-	}
 	for _, id := range lock.KnownCopies {
 		m.Copies[id] = true
 	}
@@ -93,17 +89,14 @@ func askLeader(ctx context.Context, call func(context.Context) error) error {
 }
 
 func (c *lockedCluster) ConfirmLock(ctx context.Context) error {
-	_, err := c.RememberCopies(ctx, nil, nil)
-	return err
+	return c.RememberCopies(ctx, nil, nil)
 }
 
-func (c *lockedCluster) RememberCopies(ctx context.Context, add, drop []uint64) (remembers bool, err error) {
-	err = askLeader(ctx, func(ctx context.Context) error {
-		r, err := c.admin.HoldOffsite(ctx, &wire.HoldOffsiteRequest{Run: c.run, Remember: add, Forget: drop})
-		remembers = r.GetRemembers()
+func (c *lockedCluster) RememberCopies(ctx context.Context, add, drop []uint64) error {
+	return askLeader(ctx, func(ctx context.Context) error {
+		_, err := c.admin.HoldOffsite(ctx, &wire.HoldOffsiteRequest{Run: c.run, Remember: add, Forget: drop})
 		return err
 	})
-	return remembers, err
 }
 
 func (c *lockedCluster) ListChunks(ctx context.Context, f func(Chunk)) error {

@@ -30,8 +30,8 @@ type Cluster interface {
 	ReadChunk(ctx context.Context, id lcfs.ChunkID, dst []byte, accept func() bool) error
 	// ConfirmLock returns an error unless the run still has the lock.
 	ConfirmLock(ctx context.Context) error
-	// RememberCopies changes Memory.Copies for later runs. Older masters cannot, and return false.
-	RememberCopies(ctx context.Context, add, drop []uint64) (bool, error)
+	// RememberCopies changes Memory.Copies for later runs.
+	RememberCopies(ctx context.Context, add, drop []uint64) error
 }
 
 // Chunk names a chunk and its object.
@@ -372,8 +372,7 @@ func (r *run) putCopy(ctx context.Context, c Copy, objects *table, state *stateW
 	if err := writeCopy(&file, &c, objects, state); err != nil {
 		return err
 	}
-	isRemembered, err := r.Cluster.RememberCopies(ctx, []uint64{c.id()}, nil)
-	if err != nil {
+	if err := r.Cluster.RememberCopies(ctx, []uint64{c.id()}, nil); err != nil {
 		return err
 	}
 	r.Memory.Copies[c.id()] = true
@@ -395,8 +394,8 @@ func (r *run) putCopy(ctx context.Context, c Copy, objects *table, state *stateW
 			return err
 		}
 	}
-	c.Kept, c.hasFile, c.hasSpare, c.isRemembered = true, true, true, isRemembered
+	c.Kept, c.hasFile, c.hasSpare, c.isRemembered = true, true, true, true
 	r.Mark.Number = c.Number
-	r.Copy, r.IsRemembered, r.copies = c, isRemembered, append(r.copies, c)
+	r.Copy, r.IsRemembered, r.copies = c, true, append(r.copies, c)
 	return nil
 }

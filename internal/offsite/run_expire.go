@@ -226,7 +226,7 @@ func (r *run) deleteUnneeded(ctx context.Context, expired map[string]bool, neede
 		return err
 	}
 	for some := range slices.Chunk(ids, deleteBatch) {
-		if _, err := r.Cluster.RememberCopies(ctx, nil, some); err != nil {
+		if err := r.Cluster.RememberCopies(ctx, nil, some); err != nil {
 			return err
 		}
 	}

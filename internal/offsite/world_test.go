@@ -231,14 +231,14 @@ func (w *world) ReadChunk(_ context.Context, id lcfs.ChunkID, dst []byte, accept
 
 func (w *world) ConfirmLock(context.Context) error { return w.lockErr }
 
-func (w *world) RememberCopies(_ context.Context, add, drop []uint64) (bool, error) {
+func (w *world) RememberCopies(_ context.Context, add, drop []uint64) error {
 	for _, id := range add {
 		w.config.Copies[id] = true
 	}
 	for _, id := range drop {
 		delete(w.config.Copies, id)
 	}
-	return true, w.lockErr
+	return w.lockErr
 }
 
 func (w *world) run() Result {

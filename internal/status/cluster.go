@@ -46,7 +46,7 @@ type Cluster struct {
 	IsLocal bool `json:"local,omitempty"`
 	// Leaderless is set if the answer comes from a master that cannot ask a leader.
 	Leaderless *Leaderless `json:"without_leader,omitempty"`
-	// ServerClients lacks the clients that are shut out. Leaders before 0.4 report none.
+	// ServerClients lacks the clients that are shut out.
 	ServerClients []ServerClient `json:"server_clients,omitempty"`
 	Volumes       []Volume       `json:"volumes,omitempty"` // by name
 	// OnlyVolume names the further volume whose member has asked. Of the rest of the cluster, such

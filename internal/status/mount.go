@@ -23,12 +23,11 @@ type Mount struct {
 	// Unsettled counts the batches of changes that wait for the masters, as of the last keep-alive.
 	Unsettled uint32  `json:"unsettled"`
 	Oldest    float64 `json:"oldest_unsettled_s"` // age of the oldest such batch, in seconds
-	// Forgeable marks a connected mount of an older release. A removed member can forge the data
-	// that such a mount reads and writes.
+	// Forgeable stays in the JSON for scripts. Only a leader of 0.6 sets it.
 	Forgeable bool `json:"forgeable"`
 	// Takeover is the last replacement of the mount's process; nil: the leader knows of none.
 	Takeover *Takeover `json:"takeover,omitempty"`
-	Traffic  *Traffic  `json:"traffic,omitempty"` // nil: the leader is of 0.3 or older
+	Traffic  *Traffic  `json:"traffic,omitempty"`
 	// Stopped has the first programs that have lost a lock, and get EIO.
 	Stopped []Program `json:"stopped_programs,omitempty"`
 	Build

@@ -32,7 +32,7 @@ type Offsite struct {
 	LacksReadBack bool   `json:"lacks_read_back,omitempty"` // 0.4 has saved the bucket
 }
 
-// DescribeFailedRun returns the finding for Error. Releases up to 0.5 have the same words.
+// DescribeFailedRun returns the finding for Error.
 func (o *Offsite) DescribeFailedRun() string {
 	return "the last offsite run to " + o.Address + " has failed"
 }

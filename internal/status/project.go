@@ -24,8 +24,7 @@ type Project struct {
 	Inode lcfs.Ino       `json:"inode"`          // of the top directory
 	Bytes Quota          `json:"bytes"`
 	Files Quota          `json:"files"`
-	// Metadata is in bytes. Its limit follows from the other two. It is zero while a master of an
-	// earlier release runs.
+	// Metadata is in bytes. Its limit follows from the other two.
 	Metadata Quota `json:"metadata,omitzero"`
 	// Replicas, Snapshots and Compress are the rules that hold, wherever they are set.
 	Replicas  int  `json:"replicas"`

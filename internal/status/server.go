@@ -97,7 +97,7 @@ type Chunkserver struct {
 	Full        bool          `json:"full,omitempty"` // the server has no room for another chunk
 	FailedDisks uint32        `json:"failed_disks"`   // disks that take no new data
 	Trouble     string        `json:"trouble"`        // names the failed disks that may recover by themselves
-	Sick        []SickDisk    `json:"sick_disks"`     // the failed disks; an older chunkserver lists none
+	Sick        []SickDisk    `json:"sick_disks"`     // the failed disks
 	Unreached   *Unreached    `json:"unreached,omitempty"`
 	Duplicate   *Duplicate    `json:"duplicate,omitempty"`
 	Fast        *FastDisks    `json:"fast_disks,omitempty"`

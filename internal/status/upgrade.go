@@ -3,8 +3,8 @@ package status
 import (
 	"slices"
 
-	"lcfs/internal/version"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 )
 
 // Build says which lcfs a server or mount runs. The process reports its version itself, and the
@@ -85,13 +85,7 @@ func (c *Cluster) PlanUpgrade(here Installation) {
 		}
 	}
 	if c.Upgrade != nil {
-		// A leader of 0.3 tells no versions. Its restart alone would come too early.
-		blind := slices.ContainsFunc(c.Masters, func(m Master) bool {
-			return m.Leader && m.NeedsRestart && m.Version == version.Unreported
-		})
-		due := slices.DeleteFunc(all, func(p process) bool {
-			return !p.NeedsRestart && !(blind && p.unit != "" && p.Version == "")
-		})
+		due := slices.DeleteFunc(all, func(p process) bool { return !p.NeedsRestart })
 		c.Upgrade.Restarts = groupRestarts(due, here)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"lcfs/internal/version"
+	"lcfs/pkg/version"
 )
 
 func TestPlanUpgrade(t *testing.T) {

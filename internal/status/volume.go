@@ -117,7 +117,7 @@ func (c *Cluster) CutVolumeNotes() {
 }
 
 // SeveralVolumes is the Volume of a reason that compares further volumes. No volume has this name,
-// so only the operator reads such a reason, also through an older master.
+// so only the operator reads such a reason.
 const SeveralVolumes = "*"
 
 // WithoutVolumeNames returns the reasons that chunkservers and the first volume's members may read.

@@ -15,8 +15,7 @@ type AsideRequest struct {
 	Snapshot string
 	Until    string // in AsideLayout: only the files of this run are damage; "": those of all runs
 
-	// SkipsSearch keeps a mount of 0.5 from searching the volume for lost work. Only a command of
-	// 0.5 leaves it unset.
+	// SkipsSearch is always set, or a mount of 0.6 would spare all damage.
 	SkipsSearch bool
 }
 
@@ -24,8 +23,6 @@ type AsideRequest struct {
 type AsidePage struct {
 	Files []AsideFile
 	Next  *Path // nil on the last page
-	// Loss makes a command of 0.5 spare all damage, which it would remove without a snapshot.
-	Loss string `json:",omitempty"`
 	// IsMissing means NoSuchPath. Without AsideRequest.Until, that is an error.
 	IsMissing bool `json:",omitempty"`
 }

@@ -67,7 +67,11 @@ func IsConnected(conn *grpc.ClientConn) bool { return conn.GetState() == connect
 // Search replaces a failed connection anyway, and a spare connection is in no hurry.
 func (n Network) Master(id *pki.Identity) func(addr string) (Conn, error) {
 	return func(addr string) (Conn, error) {
-		return n.dialMaster(addr, id, patientHandshake)
+		conn, err := n.dialMaster(addr, id, patientHandshake)
+		if err == nil && n.Inside[addr] != nil {
+			return ownConn{conn}, nil
+		}
+		return conn, err
 	}
 }
 
@@ -193,7 +197,7 @@ func (n Network) join(ctx context.Context, t pki.Token, key crypto.Signer, req *
 
 // Precheck asks a master whether the token is good, and for the facts that a machine checks before
 // it joins. The master tries to connect to the addresses in probe. The token stays unused. Kinds:
-// as for Enrol; VersionMismatch if the masters are of an older release.
+// as for Enrol.
 func (n Network) Precheck(ctx context.Context, t pki.Token, probe []string) (*wire.PrecheckReply, error) {
 	return askMasters(ctx, n, t, wire.EnrolmentClient.Precheck,
 		&wire.PrecheckRequest{Secret: t.Secret[:], Seat: t.Seat[:], Probe: probe})

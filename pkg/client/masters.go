@@ -49,12 +49,14 @@ type Masters struct {
 	late  int       // answers that timed out since then
 	// connections to masters that do not lead or have yet to answer, by address
 	spare map[string]Conn
+
+	checked map[string]bool // the addresses that have passed CheckRelease; only Search uses it
 }
 
 // NewMasters returns a Masters that starts with addrs (HOST:PORT), present or former addresses of
 // some masters. dial returns a connection that connects on first use.
 func NewMasters(addrs []string, dial func(addr string) (Conn, error)) *Masters {
-	return &Masters{addrs: addrs, dial: dial, spare: map[string]Conn{}}
+	return &Masters{addrs: addrs, dial: dial, spare: map[string]Conn{}, checked: map[string]bool{}}
 }
 
 // Addrs returns the masters' addresses as a master last reported them. The caller must not change

@@ -17,7 +17,7 @@ func RenewEvery(life time.Duration) time.Duration { return min(time.Minute, life
 
 // KeepRenewed renews the certificate of id long before it expires, and saves each new one in dir,
 // until ctx ends. masters returns the masters' addresses. KeepRenewed keeps asking if the masters
-// are unreachable, or run an older release that renews nothing.
+// are unreachable.
 func (n Network) KeepRenewed(ctx context.Context, id *pki.Identity, dir string, masters func() []string,
 	log *slog.Logger) {
 	n.KeepRenewedWith(ctx, id, identityDir(dir), masters, log)
@@ -78,7 +78,7 @@ func (n Network) fetchRenewedIdentity(ctx context.Context, id *pki.Identity, mas
 			return nil, nil
 		case e == nil:
 			return pki.NewIdentity(key, reply.Certificate, reply.Ca)
-		case lcfs.KindOf(e) != lcfs.VersionMismatch && lcfs.KindOf(err) == lcfs.Unavailable:
+		case lcfs.KindOf(err) == lcfs.Unavailable:
 			// prefer the leader's error
 			err = e
 		}

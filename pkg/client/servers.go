@@ -62,7 +62,7 @@ func (d *Data) applyServersChange(c *wire.ServersChange) {
 			s.roundTrip, s.measured = 0, time.Time{}
 		}
 		s.addr, s.zone = in.Addr, in.Zone
-		if len(in.Secret) == len(s.secret) { // only older masters send a ticket for each server
+		if len(in.Secret) == len(s.secret) { // the operator's list has a ticket for each server
 			s.ticket, s.secret = slices.Clone(in.Ticket), [32]byte(in.Secret)
 		}
 		delete(gone, id)

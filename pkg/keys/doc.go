@@ -9,9 +9,7 @@
 // commitment in the signed keyring.
 //
 // The masters have no key. They accept only a keyring that follows on the present one (Succeeds).
-// Once a keyring is Closed, they give a session only to a mount that proves that it holds a slot
-// (Claim). A new keyring is closed by a mark that earlier releases keep and ignore: their mounts
-// work with it, and their masters take it for open.
+// They give a session only to a mount that proves that it holds a slot (Claim).
 //
 // Rotate removes slots and begins an epoch whose key the removed members never get, so they cannot
 // read data sealed from then on. Mounts seal the rows of older epochs again, one by one. When no

@@ -148,7 +148,7 @@ func volumeID(rootKey []byte) lcfs.VolumeID {
 // Format makes the first keyring of a new volume, with one slot, for id. It generates the volume's
 // root key, stores that key in id and sets id.Volume: save id before sending the keyring anywhere.
 // An id that already has a root key keeps it, so an interrupted format can be repeated. A second
-// volume needs an identity of its own. The keyring is Closed.
+// volume needs an identity of its own.
 func Format(id *Identity, p Params) (*Keyring, error) {
 	if !p.isSupported() {
 		return nil, lcfs.Errorf("format volume", lcfs.Invalid, "parameters %+v", p)
@@ -164,7 +164,7 @@ func Format(id *Identity, p Params) (*Keyring, error) {
 	k := &Keyring{
 		vid: id.Volume, rootKey: [32]byte(rootKey), serial: 1, params: p, authenticators: 1,
 		domains: []domain{{root: lcfs.NewFID(), write: 1, oldest: 1, epochs: []epoch{
-			{id: 1, commitment: seal.Commitment(id.Volume, 0, 1, &key), underParent: allStay}, // see Closed
+			{id: 1, commitment: seal.Commitment(id.Volume, 0, 1, &key), underParent: allStay},
 		}}},
 	}
 	slot := Slot{Label: "creator", Rights: RightRead | RightWrite, Recipient: id.Recipient(),

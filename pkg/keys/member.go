@@ -2,7 +2,6 @@ package keys
 
 import (
 	"crypto/ed25519"
-	"slices"
 
 	"lcfs/pkg/lcfs"
 )
@@ -56,14 +55,4 @@ func (k *Keyring) ProjectRight(key [32]byte) uint8 {
 	default:
 		return s.Rights & RightOwnProjects
 	}
-}
-
-// Closed reports whether only members may have sessions. Format marks the first epoch, which closes
-// the keyring for ever. A keyring that a release up to 0.4 has begun is closed once the volume's
-// key has been changed, or while a member may only read or has a time limit. Until then the masters
-// accept mounts without a claim, because mounts of 0.1 send none.
-func (k *Keyring) Closed() bool {
-	epochs := k.domains[0].epochs
-	return len(epochs) > 1 || !epochs[0].mayFollowRemoval() ||
-		slices.ContainsFunc(k.slots, Slot.OnlyReads) || k.HasTimeLimits()
 }

@@ -104,25 +104,3 @@ func mustNewIdentity(t *testing.T) *Identity {
 	}
 	return id
 }
-
-// TestClosed checks that the mark of a new keyring outlasts changes, and that the keyring of an
-// earlier release gets none.
-func TestClosed(t *testing.T) {
-	for _, marked := range []bool{true, false} {
-		root, k := newVolume(t)
-		if !marked {
-			k.domains[0].epochs[0].underParent = nil
-			k.sign(root.root)
-		}
-		next, err := k.RenameSlot(root, root.Recipient(), "other")
-		if err == nil {
-			next, err = ParseKeyring(next.Bytes())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if k.Closed() != marked || next.Closed() != marked {
-			t.Errorf("marked: %v, closed: %v, then %v", marked, k.Closed(), next.Closed())
-		}
-	}
-}

@@ -16,7 +16,7 @@
 //
 // # Opening
 //
-// The leader's welcome has a random token; older masters send none. A mount that has waited for
+// The leader's welcome has a random token. A mount that has waited for
 // some commands connects to the same address with TLS, asks for pki.ProtoLane, and sends its
 // session id and the token. The master answers with one byte if the certificate belongs to the
 // stream's member, and the stream has had no lane. Otherwise the master closes the connection, and

@@ -21,9 +21,6 @@
 //   - A crash leaves the old file or the new one, each complete with key and certificate. Both
 //     certificates are valid.
 //   - If the answer is lost, the leader issues another certificate. The masters keep no count.
-//   - A leader of an older release answers Unimplemented, and the process asks again later.
-//   - A process of an older release never asks, and works for the ten years. Its certificate is
-//     renewed as soon as the process is upgraded.
 //   - A clock may be wrong by years, so a certificate is valid as long before its issue as after. A
 //     machine refuses a new certificate that is invalid by its own clock, and keeps the old one.
 //   - A machine that was off until its certificate expired needs a new token. With its old key it

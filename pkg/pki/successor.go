@@ -65,7 +65,7 @@ func (i *Identity) Trusts(cert *x509.Certificate, as x509.ExtKeyUsage) error {
 }
 
 // authorityName returns the server name that clients send in the handshake to say which authority
-// they know. Older releases send the address or nothing.
+// they know.
 func authorityName(fingerprint [32]byte) string { return "ca-" + hex.EncodeToString(fingerprint[:8]) }
 
 // certificateForAuthority returns the certificate to show to a peer that knows the authority with

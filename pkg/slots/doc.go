@@ -25,8 +25,6 @@
 //   - A damaged slot fails its seal, and the read tries another replica.
 //   - A bad frame has passed its seal, so a member wrote it. Expand fails, and no replica is
 //     blamed. Expand decodes only a frame with one block, and so never more than 32 KiB.
-//   - A mount of 0.4 cannot read slots. The first rule that turns compression on gives the keyring
-//     a version that such a mount refuses, and the leader refuses that mount.
 //   - A process dies while it compresses: the next one inherits the plain bytes.
 //
 // All functions are safe for concurrent use.

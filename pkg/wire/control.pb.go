@@ -997,7 +997,7 @@ type Up_CancelLock struct {
 }
 
 type Up_LeaseLocks struct {
-	LeaseLocks *LockLease `protobuf:"bytes,22,opt,name=lease_locks,json=leaseLocks,proto3,oneof"` // answered at once. Down.kind: Locked; older masters: Unsupported
+	LeaseLocks *LockLease `protobuf:"bytes,22,opt,name=lease_locks,json=leaseLocks,proto3,oneof"` // answered at once. Down.kind: Locked
 }
 
 type Up_ReturnLocks struct {
@@ -1061,11 +1061,11 @@ type Up_FindOpen struct {
 }
 
 type Up_TakeCleanUp struct {
-	TakeCleanUp *TakeCleanUp `protobuf:"bytes,42,opt,name=take_clean_up,json=takeCleanUp,proto3,oneof"` // Down.temporary has the name; older masters: Unsupported
+	TakeCleanUp *TakeCleanUp `protobuf:"bytes,42,opt,name=take_clean_up,json=takeCleanUp,proto3,oneof"` // Down.temporary has the name
 }
 
 type Up_FindNames struct {
-	FindNames *FindNames `protobuf:"bytes,39,opt,name=find_names,json=findNames,proto3,oneof"` // Down.kind: Stale; older masters: Unsupported
+	FindNames *FindNames `protobuf:"bytes,39,opt,name=find_names,json=findNames,proto3,oneof"` // Down.kind: Stale
 }
 
 func (*Up_Hello) isUp_Body() {}
@@ -1679,7 +1679,7 @@ type Hello struct {
 	Owed          []uint64               `protobuf:"varint,11,rep,packed,name=owed,proto3" json:"owed,omitempty"` // the leases among these that the mount is returning
 	Dead          [][]byte               `protobuf:"bytes,10,rep,name=dead,proto3" json:"dead,omitempty"`         // sessions of the same member whose processes have died, at most 64
 	Forgets       bool                   `protobuf:"varint,12,opt,name=forgets,proto3" json:"forgets,omitempty"`  // the mount heeds Welcome.slept
-	Member        []byte                 `protobuf:"bytes,13,opt,name=member,proto3" json:"member,omitempty"`     // keys.Claim: the member's key, then the signature; the first release sends none
+	Member        []byte                 `protobuf:"bytes,13,opt,name=member,proto3" json:"member,omitempty"`     // keys.Claim: the member's key, then the signature
 	Proof         []byte                 `protobuf:"bytes,14,opt,name=proof,proto3" json:"proof,omitempty"`
 	Flushes       bool                   `protobuf:"varint,15,opt,name=flushes,proto3" json:"flushes,omitempty"`                      // the mount answers Flush
 	ReadOnly      bool                   `protobuf:"varint,16,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`    // the mount changes nothing, and gets no Compact
@@ -1688,7 +1688,7 @@ type Hello struct {
 	BindsKeys     bool                   `protobuf:"varint,19,opt,name=binds_keys,json=bindsKeys,proto3" json:"binds_keys,omitempty"` // the mount's extents name the key epoch of their bytes, and it accepts no other
 	Shards        bool                   `protobuf:"varint,21,opt,name=shards,proto3" json:"shards,omitempty"`                        // the mount decodes shards
 	Projects      bool                   `protobuf:"varint,22,opt,name=projects,proto3" json:"projects,omitempty"`                    // the mount reserves room in projects, and knows their borders
-	Build         string                 `protobuf:"bytes,23,opt,name=build,proto3" json:"build,omitempty"`                           // its version of lcfs, for people; 0.3 and older send none
+	Build         string                 `protobuf:"bytes,23,opt,name=build,proto3" json:"build,omitempty"`                           // its version of lcfs; see version.Check
 	Volumes       bool                   `protobuf:"varint,24,opt,name=volumes,proto3" json:"volumes,omitempty"`                      // the mount takes the number of its root from its certificate
 	Compression   bool                   `protobuf:"varint,25,opt,name=compression,proto3" json:"compression,omitempty"`              // the mount reads compressed extents
 	EndedSid      []byte                 `protobuf:"bytes,26,opt,name=ended_sid,json=endedSid,proto3" json:"ended_sid,omitempty"`     // the mount's previous session, which has held these locks; programs still want them:
@@ -1933,7 +1933,7 @@ type LogPosition struct {
 	Index           uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Time            int64                  `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`           // of the command, by the leader's clock; distinguishes commands with the same index
 	Proof           []byte                 `protobuf:"bytes,4,opt,name=proof,proto3" json:"proof,omitempty"`          // only masters can make one
-	Succeeded       int64                  `protobuf:"varint,5,opt,name=succeeded,proto3" json:"succeeded,omitempty"` // as in LineageReply; masters up to 0.5 send 0
+	Succeeded       int64                  `protobuf:"varint,5,opt,name=succeeded,proto3" json:"succeeded,omitempty"` // as in LineageReply
 	SuccessionProof []byte                 `protobuf:"bytes,6,opt,name=succession_proof,json=successionProof,proto3" json:"succession_proof,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -2527,14 +2527,13 @@ type Get struct {
 	Chunks  []uint64               `protobuf:"varint,6,rep,packed,name=chunks,proto3" json:"chunks,omitempty"` // chunk rows
 	Open    bool                   `protobuf:"varint,7,opt,name=open,proto3" json:"open,omitempty"`            // also count `inodes` as held open by this session
 	// Window rows of a file from that index on, ascending, at most 4,096. With `from`, only the rows
-	// changed after this version of the inode, as far as the leader remembers. Older masters ignore
-	// `from`.
+	// changed after this version of the inode, as far as the leader remembers.
 	WindowLists []*WindowRef `protobuf:"bytes,8,rep,name=window_lists,json=windowLists,proto3" json:"window_lists,omitempty"`
 	Alone       bool         `protobuf:"varint,9,opt,name=alone,proto3" json:"alone,omitempty"`        // answer when no other mount has a lease on their directories: a Commit follows
 	Snapshot    uint64       `protobuf:"varint,10,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // rows as of this snapshot, 0: the present; chunk rows are always the present ones
 	Turn        bool         `protobuf:"varint,11,opt,name=turn,proto3" json:"turn,omitempty"`         // with `alone`: other mounts want to change `inodes`, too; answer at this mount's turn
 	// No program waits for the rows. The leader refuses the request with Kind Busy rather than end a
-	// session for it. Older masters ignore this.
+	// session for it.
 	Upkeep bool `protobuf:"varint,12,opt,name=upkeep,proto3" json:"upkeep,omitempty"`
 	// The next three need Welcome.prefetches. With `if_free`, the leader recalls no lease and waits for
 	// none: it answers under leases of this mount, or refuses with Kind Busy.
@@ -2542,9 +2541,9 @@ type Get struct {
 	// A Get with one of these two lists of directories asks for no rows.
 	Unused  []uint64  `protobuf:"varint,14,rep,packed,name=unused,proto3" json:"unused,omitempty"`   // recall this mount's leases
 	Upgrade []uint64  `protobuf:"varint,15,rep,packed,name=upgrade,proto3" json:"upgrade,omitempty"` // turn this mount's read leases into write leases, where few others read
-	Firm    *FirmTurn `protobuf:"bytes,16,opt,name=firm,proto3" json:"firm,omitempty"`               // answer in a turn on `inodes`; older masters ignore this
+	Firm    *FirmTurn `protobuf:"bytes,16,opt,name=firm,proto3" json:"firm,omitempty"`               // answer in a turn on `inodes`
 	// Only the committed rows of `inodes`, `names`, `list` and `xattrs`, which may lack a mount's latest
-	// changes. The leader neither recalls nor grants a lease. Older masters ignore this.
+	// changes. The leader neither recalls nor grants a lease.
 	NoLease       bool `protobuf:"varint,17,opt,name=no_lease,json=noLease,proto3" json:"no_lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2821,7 +2820,7 @@ type List struct {
 	After  []byte                 `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
 	Limit  uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	Inodes bool                   `protobuf:"varint,4,opt,name=inodes,proto3" json:"inodes,omitempty"`
-	// Older masters and snapshots ignore this.
+	// Snapshots ignore this.
 	Subdirs bool `protobuf:"varint,5,opt,name=subdirs,proto3" json:"subdirs,omitempty"` // with `inodes`: also read leases on the free subdirectories, and their records
 	// With Get.if_free and nothing else: Rows.tree has the directory, and then the free directories
 	// below it, breadth first. They share `limit`, and come as with `inodes` and `subdirs`.
@@ -3458,7 +3457,7 @@ type Command struct {
 	// it. Masters ignore it before cluster version WithOverdrafts.
 	After uint64 `protobuf:"varint,15,opt,name=after,proto3" json:"after,omitempty"`
 	// More changes will follow `commit`: the mount asks to keep write leases on its directories for
-	// this time, although other mounts use them. Older masters ignore this.
+	// this time, although other mounts use them.
 	TenureMillis uint32 `protobuf:"varint,16,opt,name=tenure_millis,json=tenureMillis,proto3" json:"tenure_millis,omitempty"`
 	// The time of the oldest write in `commit`, in nanoseconds since 1970; 0: the ctimes tell it.
 	// Masters ignore it before cluster version WithTouches.
@@ -5038,8 +5037,7 @@ func (x *StatFSReply) GetYields() uint64 {
 	return 0
 }
 
-// Older asks for inodes whose records are sealed under an epoch before this one, in ascending order behind `after`. Masters of first releases refuse it:
-// Unsupported.
+// Older asks for inodes whose records are sealed under an epoch before this one, in ascending order behind `after`.
 type Older struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         uint32                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -5254,7 +5252,7 @@ func (x *MembersReply) GetBehind() uint32 {
 // Place is a present mount of the volume, or the last mount of a member that has none now.
 type Place struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Member        []byte                 `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"` // the member's key in the keyring; empty: a mount of the first release, which sends none
+	Member        []byte                 `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"` // the member's key in the keyring
 	Host          string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
 	Mount         string                 `protobuf:"bytes,3,opt,name=mount,proto3" json:"mount,omitempty"`
 	At            int64                  `protobuf:"varint,4,opt,name=at,proto3" json:"at,omitempty"` // when it was mounted
@@ -5823,8 +5821,7 @@ type ListEdits struct {
 	Only  []uint64               `protobuf:"varint,2,rep,packed,name=only,proto3" json:"only,omitempty"` // if any: only rows with these numbers in EditRow.ino, at most 4,096
 	After []byte                 `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`       // Edits.next of the previous page
 	Until uint64                 `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`      // only edits before this snapshot; 0: up to the present
-	// If any: only the rows of names that one of these inodes, at most 32,768, has got or lost. Older
-	// masters ignore this.
+	// If any: only the rows of names that one of these inodes, at most 32,768, has got or lost.
 	Named         []uint64 `protobuf:"varint,5,rep,packed,name=named,proto3" json:"named,omitempty"`
 	Touches       bool     `protobuf:"varint,6,opt,name=touches,proto3" json:"touches,omitempty"` // the mount knows only_times; otherwise a touch replaces its machine's write
 	unknownFields protoimpl.UnknownFields
@@ -6521,7 +6518,7 @@ func (*FlushMounts) Descriptor() ([]byte, []int) {
 type MountsFlushed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Without       []string               `protobuf:"bytes,1,rep,name=without,proto3" json:"without,omitempty"`            // HOST:PATH of the mounts that did not confirm
-	Machines      []uint64               `protobuf:"fixed64,2,rep,packed,name=machines,proto3" json:"machines,omitempty"` // of these mounts; a leader of 0.4 sends none
+	Machines      []uint64               `protobuf:"fixed64,2,rep,packed,name=machines,proto3" json:"machines,omitempty"` // of these mounts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6681,7 +6678,7 @@ type Snapshots struct {
 	Snapshots []*Snapshot            `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // the oldest first
 	Dir       string                 `protobuf:"bytes,2,opt,name=dir,proto3" json:"dir,omitempty"`             // name under which every directory shows the snapshots
 	Temporary []*Snapshot            `protobuf:"bytes,3,rep,name=temporary,proto3" json:"temporary,omitempty"` // a mount gets only those of its session
-	// These two lists are apart, so that no older mount takes one of their snapshots for the latest.
+	// These two lists are apart, so that no mount takes one of their snapshots for the latest.
 	Recent        []*Snapshot `protobuf:"bytes,6,rep,name=recent,proto3" json:"recent,omitempty"`
 	CleanUps      []*Snapshot `protobuf:"bytes,7,rep,name=clean_ups,json=cleanUps,proto3" json:"clean_ups,omitempty"`
 	Further       []*Snapshot `protobuf:"bytes,5,rep,name=further,proto3" json:"further,omitempty"` // for the operator: those of further volumes, named VOLUME/NAME
@@ -7985,7 +7982,7 @@ type Report_HeldRanges struct {
 
 type Report_DoubtedChunk struct {
 	// An open chunk whose replica has failed a read, or whose disk has failed. The leader closes it, so
-	// that the server can check the replica. A leader of 0.4 ignores the report.
+	// that the server can check the replica.
 	DoubtedChunk uint64 `protobuf:"varint,11,opt,name=doubted_chunk,json=doubtedChunk,proto3,oneof"`
 }
 
@@ -8037,7 +8034,7 @@ type Attach struct {
 	Servers             *KnownServers          `protobuf:"bytes,12,opt,name=servers,proto3" json:"servers,omitempty"`                                                     // missing: the server takes only whole lists of chunkservers
 	Position            *LogPosition           `protobuf:"bytes,13,opt,name=position,proto3" json:"position,omitempty"`                                                   // the newest that any leader has sent
 	Host                string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                                                           // the name of its machine
-	Process             uint64                 `protobuf:"fixed64,16,opt,name=process,proto3" json:"process,omitempty"`                                                   // random for each start: tells a server from a copy of it; older servers send 0
+	Process             uint64                 `protobuf:"fixed64,16,opt,name=process,proto3" json:"process,omitempty"`                                                   // random for each start: tells a server from a copy of it
 	Shards              bool                   `protobuf:"varint,17,opt,name=shards,proto3" json:"shards,omitempty"`                                                      // the server stores and decodes shards
 	Build               string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`                                                         // as in Hello
 	AnswersIntroduction bool                   `protobuf:"varint,19,opt,name=answers_introduction,json=answersIntroduction,proto3" json:"answers_introduction,omitempty"` // the server knows Introduction; servers up to 0.6 do not
@@ -11114,7 +11111,7 @@ type RecordOffsiteReply struct {
 	Known         bool                   `protobuf:"varint,1,opt,name=known,proto3" json:"known,omitempty"`
 	Due           bool                   `protobuf:"varint,2,opt,name=due,proto3" json:"due,omitempty"`
 	Disks         []*OffsiteDisk         `protobuf:"bytes,3,rep,name=disks,proto3" json:"disks,omitempty"`
-	KeepsLosses   bool                   `protobuf:"varint,4,opt,name=keeps_losses,json=keepsLosses,proto3" json:"keeps_losses,omitempty"` // a leader of 0.4 ignores them
+	KeepsLosses   bool                   `protobuf:"varint,4,opt,name=keeps_losses,json=keepsLosses,proto3" json:"keeps_losses,omitempty"` // always true; a command of 0.6 reads it
 	Keep          string                 `protobuf:"bytes,6,opt,name=keep,proto3" json:"keep,omitempty"`
 	Copies        uint32                 `protobuf:"varint,7,opt,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -11248,7 +11245,7 @@ func (x *UnderstandsRequest) GetHints() []string {
 type UnderstandsReply struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Newest           uint32                 `protobuf:"varint,1,opt,name=newest,proto3" json:"newest,omitempty"`                     // the greatest kind that this master knows
-	DiskFree         uint64                 `protobuf:"varint,2,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"` // bytes, of the disk with the master's data; older masters send 0
+	DiskFree         uint64                 `protobuf:"varint,2,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"` // bytes, of the disk with the master's data
 	DiskSize         uint64                 `protobuf:"varint,3,opt,name=disk_size,json=diskSize,proto3" json:"disk_size,omitempty"`
 	Kept             string                 `protobuf:"bytes,4,opt,name=kept,proto3" json:"kept,omitempty"`                             // the newest file with a state that this master has given up for the majority's
 	KeptUntil        int64                  `protobuf:"varint,5,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"` // when that state was changed last, Unix time in ns
@@ -11258,15 +11255,15 @@ type UnderstandsReply struct {
 	MissesCaller     bool                   `protobuf:"varint,17,opt,name=misses_caller,json=missesCaller,proto3" json:"misses_caller,omitempty"` // this master searches for a leader, too, and its calls do not reach the caller
 	SharedTokens     bool                   `protobuf:"varint,7,opt,name=shared_tokens,json=sharedTokens,proto3" json:"shared_tokens,omitempty"`  // the master knows tokens for several machines or roles
 	Build            string                 `protobuf:"bytes,18,opt,name=build,proto3" json:"build,omitempty"`                                    // as in Hello
-	OwnBytes         uint64                 `protobuf:"varint,19,opt,name=own_bytes,json=ownBytes,proto3" json:"own_bytes,omitempty"`             // of its state, log and backups on that disk; older masters send 0
+	OwnBytes         uint64                 `protobuf:"varint,19,opt,name=own_bytes,json=ownBytes,proto3" json:"own_bytes,omitempty"`             // of its state, log and backups on that disk
 	StateFileBytes   uint64                 `protobuf:"varint,20,opt,name=state_file_bytes,json=stateFileBytes,proto3" json:"state_file_bytes,omitempty"`
-	Now              int64                  `protobuf:"varint,21,opt,name=now,proto3" json:"now,omitempty"`                                   // by this master's clock; masters up to 0.4 send 0
+	Now              int64                  `protobuf:"varint,21,opt,name=now,proto3" json:"now,omitempty"`                                   // by this master's clock
 	CannotStart      string                 `protobuf:"bytes,22,opt,name=cannot_start,json=cannotStart,proto3" json:"cannot_start,omitempty"` // why the master could not start again
 	Standby          bool                   `protobuf:"varint,26,opt,name=standby,proto3" json:"standby,omitempty"`
 	CannotLead       bool                   `protobuf:"varint,27,opt,name=cannot_lead,json=cannotLead,proto3" json:"cannot_lead,omitempty"` // its disk is full or has just hung, or its state differs
 	Zone             string                 `protobuf:"bytes,28,opt,name=zone,proto3" json:"zone,omitempty"`
 	DiskStallSeconds uint32                 `protobuf:"varint,40,opt,name=disk_stall_seconds,json=diskStallSeconds,proto3" json:"disk_stall_seconds,omitempty"` // as in DiskWarning
-	// The answer to a search also has these; masters up to 0.5 send none.
+	// The answer to a search also has these.
 	Hints         []string `protobuf:"bytes,23,rep,name=hints,proto3" json:"hints,omitempty"`       // as in the request
 	Process       uint64   `protobuf:"fixed64,24,opt,name=process,proto3" json:"process,omitempty"` // as in FindOriginalRequest
 	Incarnation   uint32   `protobuf:"varint,25,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
@@ -11623,7 +11620,7 @@ type FindOriginalRequest struct {
 	Host          string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
 	Incarnation   uint32                 `protobuf:"varint,5,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // of its state: a master that was restored from a backup is no copy
 	PassedOn      bool                   `protobuf:"varint,6,opt,name=passed_on,json=passedOn,proto3" json:"passed_on,omitempty"`
-	Restored      *int64                 `protobuf:"varint,7,opt,name=restored,proto3,oneof" json:"restored,omitempty"` // as in LineageReply; missing: the master has no state yet, or runs 0.5 or older
+	Restored      *int64                 `protobuf:"varint,7,opt,name=restored,proto3,oneof" json:"restored,omitempty"` // as in LineageReply; missing: the master has no state yet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11892,7 +11889,7 @@ func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
-// OffsiteLock has an offsite.Memory; masters of 0.4 send only its incarnation. A new incarnation ends the lock.
+// OffsiteLock has an offsite.Memory. A new incarnation ends the lock.
 type OffsiteLock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           uint64                 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -12532,8 +12529,8 @@ func (x *StatusReply) GetJson() []byte {
 	return nil
 }
 
-// ttl is in nanoseconds. uses: the number of machines; 0 = 1. An older master ignores it, and answers without it.
-// The same goes for volume, the name of a further volume.
+// ttl is in nanoseconds. uses: the number of machines; 0 = 1.
+// volume is the name of a further volume.
 type CreateTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Role          uint32                 `protobuf:"varint,1,opt,name=role,proto3" json:"role,omitempty"`
@@ -13847,8 +13844,7 @@ func (x *BackupRequest) GetConfirms() bool {
 	return false
 }
 
-// The first part has the backup's number, or says why the masters do not hold its chunks. An older
-// master sends neither.
+// The first part has the backup's number, or says why the masters do not hold its chunks.
 type BackupPart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
@@ -14093,7 +14089,7 @@ func (*EndBackupReply) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
-// fewer: also if too few chunkservers stay for all replicas; leaders before 0.4 refuse that
+// fewer: also if too few chunkservers stay for all replicas
 type DrainRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Server        string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
@@ -14475,7 +14471,7 @@ type LostChunksReply struct {
 	Chunks        []*LostChunk           `protobuf:"bytes,1,rep,name=chunks,proto3" json:"chunks,omitempty"`    // may be empty before the end
 	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`       // `after` of the next request; 0 at the end
 	Mending       bool                   `protobuf:"varint,3,opt,name=mending,proto3" json:"mending,omitempty"` // repair may yet bring some lost chunks back by itself
-	Room          *RefillRoom            `protobuf:"bytes,4,opt,name=room,proto3" json:"room,omitempty"`        // absent from a leader up to 0.4
+	Room          *RefillRoom            `protobuf:"bytes,4,opt,name=room,proto3" json:"room,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -457,7 +457,6 @@ type AdminClient interface {
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusReply, error)
 	CreateToken(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*CreateTokenReply, error)
 	RevokeTokens(ctx context.Context, in *RevokeTokensRequest, opts ...grpc.CallOption) (*RevokeTokensReply, error)
-	// RevokeToken is a call of its own, because a master of 0.3 would ignore the id.
 	RevokeToken(ctx context.Context, in *RevokeTokensRequest, opts ...grpc.CallOption) (*RevokeTokensReply, error)
 	ListTokens(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensReply, error)
 	CreateVolume(ctx context.Context, in *CreateVolumeRequest, opts ...grpc.CallOption) (*CreateVolumeReply, error)
@@ -1002,7 +1001,6 @@ type AdminServer interface {
 	Status(context.Context, *StatusRequest) (*StatusReply, error)
 	CreateToken(context.Context, *CreateTokenRequest) (*CreateTokenReply, error)
 	RevokeTokens(context.Context, *RevokeTokensRequest) (*RevokeTokensReply, error)
-	// RevokeToken is a call of its own, because a master of 0.3 would ignore the id.
 	RevokeToken(context.Context, *RevokeTokensRequest) (*RevokeTokensReply, error)
 	ListTokens(context.Context, *ListTokensRequest) (*ListTokensReply, error)
 	CreateVolume(context.Context, *CreateVolumeRequest) (*CreateVolumeReply, error)

@@ -69,7 +69,7 @@ type Frame struct {
 	Offset uint32 // in the chunk's file
 	Count  uint32 // bytes wanted
 	OpID   uint64 // of the operation that this belongs to, for logs; 0 = none; not in OpRead
-	// Before and Flags are hints in OpRead, which servers up to 0.4 ignore. Before counts the bytes
+	// Before and Flags are hints in OpRead. Before counts the bytes
 	// before Offset that the reader asks for in other requests: the disk should read those first.
 	Before, Flags uint32
 	// Form is set in OpReadParity and OpParityRoots. In the answer to OpLeaves it describes the

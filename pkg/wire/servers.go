@@ -14,8 +14,8 @@ func (s *Servers) Told() *KnownServers {
 	return &KnownServers{}
 }
 
-// Changes returns the changes that s makes to the receiver's list. An older master sends the whole
-// list, in which each server has its own ticket and secret. Kind Corrupt.
+// Changes returns the changes that s makes to the receiver's list. The operator's commands get the
+// whole list, in which each server has its own ticket and secret. Kind Corrupt.
 func (s *Servers) Changes() (*ServersChange, error) {
 	c := &ServersChange{}
 	if s.GetKnown() != nil {

@@ -15,6 +15,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
@@ -54,7 +55,7 @@ func newRawMount(t *testing.T, c *cluster.Cluster, id *keys.Identity) *rawMount 
 	m := &rawMount{t: t}
 	m.stream, err = wire.NewSessionClient(conn).Stream(t.Context())
 	must(t, err)
-	h := &wire.Hello{Sid: sid[:], Projects: true, Mount: sid.String()}
+	h := &wire.Hello{Sid: sid[:], Build: version.Current(), Mount: sid.String()}
 	h.Member, h.Proof = id.Sign(keys.Claim{CID: machine.CID, Session: sid, Machine: machine.ID})
 	if d := m.ask(&wire.Up{Body: &wire.Up_Hello{Hello: h}}); d.Kind != 0 {
 		t.Fatal(d)

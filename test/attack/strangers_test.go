@@ -104,7 +104,7 @@ func controlCalls() map[string]func(context.Context, *grpc.ClientConn) error {
 				return err
 			}
 			d, err := s.Recv()
-			// The caller has got through if the master asks for a key, as from a mount of 0.1.
+			// The caller has got through if the master refuses the missing version.
 			if err == nil && d.Kind != 0 && lcfs.Kind(d.Kind) != lcfs.VersionMismatch {
 				err = lcfs.Kind(d.Kind)
 			}

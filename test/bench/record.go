@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/internal/version"
+	"lcfs/pkg/version"
 )
 
 // record is the JSON object of one measurement: its figures, and when, where and on which commit

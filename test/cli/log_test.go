@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 var logLine = regexp.MustCompile(`(?m)^(\S+) +(\w+) +(\S+) +(?:-|[-\d]{10} [:\d]{8}) +(.*)$`)
@@ -151,12 +152,14 @@ func TestLogAfterUpgrade(t *testing.T) {
 	point := h.mountRelease(t, "mnt", "815ecf3")
 	for i, script := range []string{`echo >a`, `echo >>a`, `mv a b`, `echo >c; mv c b`} {
 		h.shellIn(t, point, script)
-		h.run(t, "snapshot", "create", fmt.Sprint("s", i))
+		snapshot := h.command("snapshot", "create", fmt.Sprint("s", i))
+		snapshot.Path = cluster.Release(t, "815ecf3")
+		harness.Output(t, snapshot)
 	}
-	wantText(t, h.refused(t, 1, "log", point), "older release")
+	wantText(t, h.refused(t, 1, "log", point), "unmount it, and mount it again")
+	wantText(t, h.refused(t, 1, "mount", "--snapshots=off", t.TempDir()), "to 0.6 first")
 	h.run(t, "umount", point)
 	h.run(t, "mount", point)
-	cluster.Wait(t, "the new cluster version", func() error { return h.command("log", point).Run() })
 	h.run(t, "snapshot", "create", "new")
 	h.shellIn(t, point, `echo >>b`)
 	want := []string{"now changed creator b", "s3 changed unknown b", "s2 moved unknown b (from a)",

@@ -96,37 +96,3 @@ func listBesideRecent(t *testing.T, h *home, point string) {
 	said, _ = h.command("snapshot", "schedule").CombinedOutput()
 	wantText(t, string(said), "at least 28 days")
 }
-
-// TestRelease05BesideRecent gives a mount of 0.5 a master with recent snapshots. The mount sees
-// none, and its log and undo span them.
-func TestRelease05BesideRecent(t *testing.T) {
-	if testing.Short() {
-		t.Skip("building an earlier release is slow")
-	}
-	h := newHome(t)
-	h.env = append(h.env, harness.ShortMinute(300*time.Millisecond))
-	owner := h.mount(t, "owner")
-	agent, old := letIn(t, h, owner, "agent"), h.path("@/old")
-	must(t, os.Mkdir(old, 0o755))
-	runOld := func(args ...string) string {
-		cmd := h.command(args...)
-		cmd.Path = cluster.Release(t, cluster.Release05)
-		return harness.Text(t, cmd)
-	}
-	letIn(t, h, owner, "old")
-	h.run(t, "umount", old)
-	runOld("mount", old, "--state-dir", "@/keys-old", "--master", h.master(t))
-	h.shellIn(t, owner, `mkdir d; echo good >d/a; echo good >d/b`)
-	h.run(t, "snapshot", "create", "before")
-	for _, damage := range []string{`echo bad >d/a`, `rm d/b`, `echo bad >d/c`} {
-		h.shellIn(t, agent, damage)
-		h.awaitRecent(t, agent)
-	}
-	h.shellIn(t, old, `test "$(ls -A .snapshots | xargs)" = "before latest"`)
-	wantText(t, runOld("log", old+"/d"), "last in before")
-	runOld("undo", "--yes", "--by", "agent", "--since", "before", old+"/d")
-	h.shellIn(t, owner, `test "$(cat d/a d/b | xargs)" = "good good"; test ! -e d/c`)
-	runOld("umount", old)
-	h.run(t, "umount", agent)
-	h.run(t, "umount", owner)
-}

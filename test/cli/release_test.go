@@ -22,22 +22,13 @@ func (h *home) mountRelease(t *testing.T, name, commit string) (point string) {
 
 // TestCommandsBesideLastRelease asks a process of the last release for the log and for a mount
 // without snapshots. A new worker then takes over both mounts and the local master.
-func TestCommandsBesideLastRelease(t *testing.T) { testCommandsBeside(t, cluster.LastRelease) }
-
-// TestCommandsBesideRelease05 does the same with 0.5, whose process lacks the call "history".
-func TestCommandsBesideRelease05(t *testing.T) { testCommandsBeside(t, cluster.Release05) }
-
-// TestCommandsBesideOlderRelease does the same with 0.4.
-func TestCommandsBesideOlderRelease(t *testing.T) { testCommandsBeside(t, cluster.OlderRelease) }
-
-func testCommandsBeside(t *testing.T, commit string) {
+func TestCommandsBesideLastRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("building an earlier release is slow")
 	}
 	h := newHome(t)
-	on := h.mountRelease(t, "on", commit)
+	on := h.mountRelease(t, "on", cluster.LastRelease)
 	off := h.mount(t, "off", "--snapshots=off")
-	cluster.Wait(t, "the cluster version with edits", func() error { return h.command("log", on).Run() })
 	makePast(t, h, on)
 	check := func(isOld bool) {
 		t.Helper()

@@ -143,22 +143,3 @@ func refusesHandles(t *testing.T, on, off string) {
 		}
 	}
 }
-
-// TestOlderReleaseShowsNoSnapshots asks a process of a release without the option for a mount
-// without snapshots.
-func TestOlderReleaseShowsNoSnapshots(t *testing.T) {
-	if testing.Short() {
-		t.Skip("building an earlier release is slow")
-	}
-	h := newHome(t)
-	on, off := h.mountRelease(t, "on", "815ecf3"), h.path("@/off")
-	must(t, os.Mkdir(off, 0o755))
-	if got := h.refused(t, 1, "mount", "--snapshots=off", off); !strings.Contains(got, "older release") {
-		t.Errorf("beside an older process: %s", got)
-	}
-	if got := h.refused(t, 1, "mount", "--map-user=1:2", off); !strings.Contains(got, "older release") {
-		t.Errorf("a map of owners beside an older process: %s", got)
-	}
-	h.says(t, h.command("mount", "--subdir=a", off), 1, "older release")
-	h.run(t, "umount", on)
-}

@@ -13,12 +13,9 @@ import (
 const (
 	// LastRelease is the commit of the newest release.
 	LastRelease = "e5ebca6f"
-	// Release05 is the commit of 0.5. Its processes lack recent snapshots, the snapshot of a
-	// clean-up and the identities of disks, and let a program go on without its lost lock.
-	Release05 = "438f834d"
-	// OlderRelease is the commit of 0.4. Its processes lack unsent changes, compression and the
-	// cluster version WithTouches, so new processes have other code for them.
-	OlderRelease = "7ae0fbbb"
+	// Release05 and Release04 are the commits of 0.5 and 0.4. Their data opens, and their processes
+	// are refused.
+	Release05, Release04 = "438f834d", "7ae0fbbb"
 )
 
 // Release returns the path of lcfs as of an earlier commit. The program is built once for each

@@ -27,19 +27,11 @@ import (
 
 // TestUpgradeOfLastRelease follows docs/11-upgrade.md while programs write. The cluster has two
 // volumes, shards, a project, snapshots and an offsite copy, all from the last release.
-func TestUpgradeOfLastRelease(t *testing.T) { testUpgradeOf(t, cluster.LastRelease) }
-
-// TestUpgradeOfRelease05 does the same with 0.5, so the cluster version rises meanwhile.
-func TestUpgradeOfRelease05(t *testing.T) { testUpgradeOf(t, cluster.Release05) }
-
-// TestUpgradeOfOlderRelease does the same with 0.4.
-func TestUpgradeOfOlderRelease(t *testing.T) { testUpgradeOf(t, cluster.OlderRelease) }
-
-func testUpgradeOf(t *testing.T, commit string) {
+func TestUpgradeOfLastRelease(t *testing.T) {
 	if why := cluster.Unavailable(); why != "" || testing.Short() {
 		t.Skip("building an earlier release is slow;", why)
 	}
-	old, programs := cluster.Release(t, commit), map[string]string{}
+	old, programs := cluster.Release(t, cluster.LastRelease), map[string]string{}
 	masters := []string{"master-1", "master-2", "master-3"}
 	servers := []string{heal.Server(0), heal.Server(1), heal.Server(2), heal.Server(3)}
 	for _, name := range slices.Concat(masters, servers, []string{"mount-1", "mount-2"}) {
@@ -65,11 +57,11 @@ func testUpgradeOf(t *testing.T, commit string) {
 	leader := r.Leader()
 	followers := slices.DeleteFunc(masters, func(name string) bool { return name == leader })
 	for _, name := range slices.Concat(servers, followers, []string{leader}) {
-		r.restart(name, "")
+		r.restart(name)
 	}
 	r.AwaitStatus("no process to restart", func(s *status.Cluster) bool { return s.Upgrade.CountProcesses() == 0 })
 	r.lcfs(0, "backup", filepath.Join(r.Dir, "after.backup")) // a restart ends the metric of backups
-	cluster.Wait(r, "the fields and metrics of "+commit, func() error {
+	cluster.Wait(r, "the fields and metrics of the last release", func() error {
 		present := r.listFieldsAndMetrics("")
 		gone := slices.DeleteFunc(slices.Sorted(maps.Keys(promised)), func(name string) bool { return present[name] })
 		if len(gone) > 0 {
@@ -91,6 +83,15 @@ func testUpgradeOf(t *testing.T, commit string) {
 		lcfs snapshot delete before-the-upgrade`)
 	r.checkFiles(1)
 	r.Sound()
+}
+
+// restart ends a process as its service would, and starts bin/lcfs in its place.
+func (r *rig) restart(name string) {
+	r.Helper()
+	r.Must(r.SetProgram(name, ""))
+	r.End(name)
+	r.Up(r)
+	r.awaitHealth()
 }
 
 // runScript runs shell commands in the cluster's directory, and returns their standard output.

@@ -24,13 +24,12 @@ func (r *rig) restartMount(program string) {
 }
 
 // TestDrainedNode switches a node off as soon as its volume is unpublished. An upgrade of the
-// driver leaves the node's mount at an earlier release.
+// driver leaves the node's mount at the last release.
 func TestDrainedNode(t *testing.T) {
 	r := newRig(t)
 	controller, node := r.startPair()
 	controller.create("a", 0, nil)
-	older, last := cluster.Release(t, cluster.OlderRelease), cluster.Release(t, cluster.LastRelease)
-	for i, next := range []string{older, last, ""} {
+	for i, next := range []string{cluster.Release(t, cluster.LastRelease), ""} {
 		target, name := node.publish("a"), fmt.Sprint("/state-", i)
 		r.put(target+name, "saved")
 		node.unpublish("a", target)

@@ -267,13 +267,8 @@ func TestOneServerOnTwoMachines(t *testing.T) {
 
 // TestLastRelease: the last release and this version take turns on the disks that the former has
 // set up, each time under a new leader. After the first turn, the order of the disks is free.
-func TestLastRelease(t *testing.T) { testTurnsWith(t, cluster.LastRelease) }
-
-// TestRelease05 does the same with 0.5, which keeps the server's identity only on the first disk.
-func TestRelease05(t *testing.T) { testTurnsWith(t, cluster.Release05) }
-
-func testTurnsWith(t *testing.T, commit string) {
-	old := cluster.Release(t, commit)
+func TestLastRelease(t *testing.T) {
+	old := cluster.Release(t, cluster.LastRelease)
 	r := newRig(t, cluster.Config{Chunkservers: 1, Replicas: 1, Programs: map[string]string{"chunkserver-1": old}}, 2)
 	s := r.servers[0]
 	r.writeChunks("old", s.drives[1].Dir)

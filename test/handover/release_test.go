@@ -16,19 +16,11 @@ import (
 
 // TestOldRelease upgrades a cluster of the last release. The new worker takes over from the old
 // holder, with a load's open files and locks, and with changes that the master has never got.
-func TestOldRelease(t *testing.T) { testTakeoverFrom(t, cluster.LastRelease) }
-
-// TestRelease05 does the same with 0.5, whose records of files and handles have other fields.
-func TestRelease05(t *testing.T) { testTakeoverFrom(t, cluster.Release05) }
-
-// TestOlderRelease does the same with 0.4, whose records of files and handles are shorter.
-func TestOlderRelease(t *testing.T) { testTakeoverFrom(t, cluster.OlderRelease) }
-
-func testTakeoverFrom(t *testing.T, commit string) {
+func TestOldRelease(t *testing.T) {
 	if rerunInChild(t) {
 		return
 	}
-	old := cluster.Release(t, commit)
+	old := cluster.Release(t, cluster.LastRelease)
 	r := newRig(t, cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1,
 		Programs: map[string]string{"master-1": old, "chunkserver-1": old, "mount-1": old}}))
 	m, c := r.mount(0), &heal.CheckedCluster{T: t, Cluster: r.Cluster}
@@ -48,8 +40,7 @@ func testTakeoverFrom(t *testing.T, commit string) {
 
 	master, up := r.Worker(t, "master-1"), r.UpLater(t)
 	cluster.Stop(t, master)
-	// The calls need the master after all if a slow machine lets the lease end first. SIGCONT would
-	// not do: after such a stop in a sync, a master of 0.4 blames its disk and exits.
+	// The calls need the master after all if a slow machine lets the lease end first.
 	rescued := make(chan error, 1)
 	rescue := time.AfterFunc(15*time.Second, func() {
 		cluster.KillProcess(master)(t)

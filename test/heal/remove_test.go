@@ -14,6 +14,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 	"lcfs/test/cluster"
 )
@@ -119,7 +120,7 @@ func provideTickets(t *testing.T, identity *pki.Identity, key *keys.Identity, ma
 		t.Fatal(err)
 	}
 	sid := lcfs.NewSessionID()
-	hello := &wire.Hello{Sid: sid[:]}
+	hello := &wire.Hello{Sid: sid[:], Build: version.Current()}
 	hello.Member, hello.Proof = key.Sign(keys.Claim{CID: identity.CID, Session: sid, Machine: identity.ID})
 	err = errors.Join(s.Send(&wire.Up{Id: 1, Body: &wire.Up_Hello{Hello: hello}}),
 		s.Send(&wire.Up{Id: 2, Body: &wire.Up_Get{Get: &wire.Get{Chunks: []uint64{uint64(chunk)}}}}))

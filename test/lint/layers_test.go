@@ -43,9 +43,9 @@ var layers = []struct {
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "pkg/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance", "internal/clustersetting", "internal/election", "internal/when",
-		"pkg/slots", "internal/diskstall", "pkg/ownaddr"}, sealed: true},
+		"pkg/slots", "pkg/version", "internal/diskstall", "pkg/ownaddr"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "pkg/lookup", "internal/filecmp", "pkg/wait", "pkg/units",
-		"internal/version", "internal/retention", "internal/undoplan", "pkg/platform",
+		"internal/retention", "internal/undoplan", "pkg/platform",
 		"pkg/mountpoint"}, sealed: true},
 }
 
@@ -113,7 +113,7 @@ func TestCheckImports(t *testing.T) {
 		{"low layer", []pkg{{ImportPath: "lcfs/pkg/meta", Imports: []string{"lcfs/pkg/ranges"}}},
 			"lcfs/pkg/meta must not import lcfs/pkg/ranges"},
 		{"pkg and a lower part of internal", []pkg{{ImportPath: "lcfs/pkg/client",
-			Imports: []string{"lcfs/internal/version"}}}, "lcfs/pkg/client must not import lcfs/internal/version"},
+			Imports: []string{"lcfs/internal/when"}}}, "lcfs/pkg/client must not import lcfs/internal/when"},
 		{"mutual", []pkg{
 			{ImportPath: "lcfs/pkg/wire", Imports: []string{"lcfs/pkg/pki/names"}},
 			{ImportPath: "lcfs/pkg/pki", Imports: []string{"lcfs/pkg/wire/frame"}},

@@ -82,11 +82,10 @@ export LCFS_CONFIG=$0/lcfs.toml LCFS_DATA_DIR=$0/data LCFS_STATE_DIR=$0/keys
 }
 
 // TestOldImage goes back to an image of the machine from 0.4, and then to a later one. Each time
-// the newer copy stays, and the known ones expire. 0.4 still reads and writes the destination,
-// but also expires a copy that stays, which the spares bring back.
+// the newer copy stays, and the known ones expire.
 func TestOldImage(t *testing.T) {
 	t.Parallel()
-	runWithStoredCopy(t, "", `old='`+cluster.Release(t, "7ae0fbbb")+`'
+	runWithStoredCopy(t, "", `old='`+cluster.Release(t, cluster.Release04)+`'
 run() { $1 offsite run ./usb --keep "last=$2"; }
 goBackAfterCopy() {
 	$1 umount mnt; cp -a data keys image; $1 mount mnt; run $1 9; $1 umount mnt
@@ -97,9 +96,6 @@ mkdir image; $old mount mnt; run $old 9; sleep 1 # 0.4 knows its copies by their
 goBackAfterCopy $old; run lcfs 1 2>&1 | grep 'spares 1 copy'; expectCopies "2 3"
 goBackAfterCopy lcfs; run lcfs 1; expectCopies "2 4 5"
 lcfs offsite list ./usb | grep '^4 .*stays until you delete'
-$old offsite check --all ./usb; run $old 9; lcfs offsite check --all ./usb
-run $old 4; lcfs offsite check ./usb 2>&1 | grep 'lost or changed.*copies/000002'; run lcfs 1; ls usb/copies/000002*
-run $old 9; rm usb/{,spare/}copies/00000[24]*; lcfs offsite run ./usb --keep last=2 --accept-losses; expectCopies "9 0"
-run $old 1; lcfs offsite check --all ./usb; run lcfs 1; lcfs offsite check --all ./usb
+lcfs offsite check --all ./usb
 lcfs status | grep "master's own disk"; lcfs status; lcfs umount mnt`)
 }

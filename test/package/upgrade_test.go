@@ -23,7 +23,7 @@ const (
 )
 
 // earlierVersion is the stamp of the program that TestUpgrade starts with.
-const earlierVersion = "0.3.9"
+const earlierVersion = "0.6.9"
 
 // TestUpgrade upgrades the package, reloads a service and kills the mounts' workers, while programs
 // work in the mounts. The programs check every result (test/handover/load).

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"lcfs/internal/status"
-	"lcfs/internal/version"
+	"lcfs/pkg/version"
 	"lcfs/test/cluster"
 	"lcfs/test/harness"
 )

@@ -15,6 +15,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness"
 )
@@ -171,28 +172,21 @@ func (s *editing) listChanges() []fileChange {
 func (s *editing) checkEdits() {
 	s.Helper()
 	time.Sleep(time.Minute)
-	list := func(touches bool) (edits *wire.Edits) {
-		s.eventually("listed", func() (err error) {
-			edits, err = s.listEdits(s.masters[s.rnd.IntN(len(s.masters))], touches)
-			return err
-		})
-		return edits
-	}
-	for _, row := range list(false).Rows {
-		if len(slices.DeleteFunc(row.Edits, func(e *wire.Edit) bool { return e.Kind != editContent })) > 1 {
-			s.Errorf("a mount of 0.4 gets two changes of inode %d", row.Ino)
-		}
-	}
+	var edits *wire.Edits
+	s.eventually("listed", func() (err error) {
+		edits, err = s.listEdits(s.masters[s.rnd.IntN(len(s.masters))])
+		return err
+	})
 	got := map[lcfs.Ino][]uint32{}
 	for ino := range s.want {
 		got[ino] = nil
 	}
-	for _, row := range list(true).Rows {
+	for _, row := range edits.Rows {
 		for _, e := range row.Edits {
 			if e.Kind == editContent && e.OnlyTimes {
 				e.Kind = editTouch
 			} else if e.Kind > editLink {
-				s.Errorf("a mount of 0.4 would skip the edit %v", e)
+				s.Errorf("mounts would skip the edit %v", e)
 			}
 			kinds := append(got[lcfs.Ino(e.Ino)], e.Kind)
 			slices.Sort(kinds)
@@ -210,7 +204,7 @@ func (s *editing) checkEdits() {
 }
 
 // listEdits asks a master in a session of its own, so that no mount filters the answer.
-func (s *editing) listEdits(p *process, touches bool) (*wire.Edits, error) {
+func (s *editing) listEdits(p *process) (*wire.Edits, error) {
 	id, sid := s.main.client, lcfs.NewSessionID()
 	conn, err := s.net.NewHost("10.0.3.99").Network().DialMaster(p.addr(), id)
 	if err != nil {
@@ -229,10 +223,10 @@ func (s *editing) listEdits(p *process, touches bool) (*wire.Edits, error) {
 		}
 		return d
 	}
-	hello := &wire.Hello{Sid: sid[:], ReadOnly: true}
+	hello := &wire.Hello{Sid: sid[:], ReadOnly: true, Build: version.Current()}
 	hello.Member, hello.Proof = s.main.keys.Sign(keys.Claim{CID: id.CID, Session: sid, Machine: id.ID})
 	ask(&wire.Up{Id: 1, Body: &wire.Up_Hello{Hello: hello}})
-	d := ask(&wire.Up{Id: 2, Body: &wire.Up_ListEdits{ListEdits: &wire.ListEdits{Touches: touches}}})
+	d := ask(&wire.Up{Id: 2, Body: &wire.Up_ListEdits{ListEdits: &wire.ListEdits{Touches: true}}})
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -114,29 +113,4 @@ func TestHundredthCleanUp(t *testing.T) {
 	m.MustRun(m, "restore-files", "--yes", m.path("alice", "f0"+oldStamp), m.path("alice", "f99"+oldStamp))
 	m.expectWords("", "f0~=0 f99~=99")
 	m.MustRun(m, strings.Fields(last.Delete)[1:]...)
-}
-
-// TestCleanUpBesideRelease05 lets each process be too old for the snapshot.
-func TestCleanUpBesideRelease05(t *testing.T) {
-	old := cluster.Release(t, cluster.Release05)
-	for name, refusal := range map[string]string{"master-1": "upgrade all masters", "mount-1": "mount again",
-		"command": "older than the mount"} {
-		t.Run(name, func(t *testing.T) {
-			m := newTeam(t, cluster.Config{Programs: map[string]string{name: old}})
-			said := m.undoAnyway("d", m.damageDir("d", "put a 1", "put a x"))
-			prepare := func(flags string) *exec.Cmd {
-				cmd := m.cleanUpCommand(said, flags)
-				if name == "command" {
-					cmd.Args[3] = old
-				}
-				return cmd
-			}
-			if out, err := prepare("--yes").CombinedOutput(); err == nil || !strings.Contains(string(out), refusal) {
-				t.Errorf("the clean-up ends with %v:\n%s", err, out)
-			}
-			m.expectWords("d", "a=1 a~=x")
-			m.listCleanUp(prepare("--yes --discard"))
-			m.expectWords("d", "a=1")
-		})
-	}
 }

@@ -17,7 +17,7 @@
 //     changed file was moved or linked into another directory before the span.
 //
 // PlanSearch begins with the way down, and tries the way up once it has spent as much as that will
-// cost. With masters of 0.4, the mount lists the directories itself. No answer of a search is
+// cost. No answer of a search is
 // authenticated, so a hostile master can hide a change.
 //
 // # The comparison

@@ -77,9 +77,7 @@ func (s *Search) Add(further Search) {
 // planner holds the state of PlanSearch.
 type planner struct {
 	Span
-	findNames    findNames
-	rowsPerInode int
-	searched     int // rows
+	searched int // rows
 
 	// The changed inodes of the whole volume, as far as they are read.
 	all      inoSet
@@ -92,28 +90,12 @@ type planner struct {
 // other mount for its pending changes. Damaged rows make the search wider, and cause no error.
 func (span Span) PlanSearch(ctx context.Context, below ...lcfs.Ino) (Search, error) {
 	below = slices.DeleteFunc(slices.Compact(slices.Clone(below)), func(dir lcfs.Ino) bool { return dir == 0 })
-	p := &planner{Span: span, findNames: span.Master.FindNames, rowsPerInode: rowsPerInode, all: inoSet{}}
-	search, err := p.planBelow(ctx, below)
-	if lcfs.KindOf(err) != lcfs.Unsupported {
-		return search, err
-	}
-	for !p.hasAll {
-		if err := p.readChanges(ctx); err != nil {
-			return Search{}, err
-		}
-	}
-	p.rowsPerInode, p.findNames = 1, func(ctx context.Context, q *wire.FindNames) (*wire.FoundNames, error) {
-		m := p.Moments[slices.Index(p.Numbers[:], q.Snapshot)]
-		return listNames(ctx, m, q, Search{changed: p.all}.MayDiffer)
-	}
-	if search, err = p.planBelow(ctx, below); lcfs.KindOf(err) == lcfs.Corrupt {
-		return Search{changed: p.all, isWide: true}, nil
-	}
-	return search, err
+	p := &planner{Span: span, all: inoSet{}}
+	return p.planBelow(ctx, below)
 }
 
 func (p *planner) newScan(end int, deep bool, dirs []lcfs.Ino) *scan {
-	return newScan(p.findNames, &wire.FindNames{Snapshot: p.Numbers[end], Deep: deep, From: p.Numbers[0],
+	return newScan(p.Master.FindNames, &wire.FindNames{Snapshot: p.Numbers[end], Deep: deep, From: p.Numbers[0],
 		To: p.Numbers[1]}, dirs)
 }
 
@@ -155,7 +137,7 @@ func (p *planner) planBelow(ctx context.Context, below []lcfs.Ino) (Search, erro
 
 // tryWide runs planWide once the search has cost as much as that will.
 func (p *planner) tryWide(ctx context.Context) (s Search, ok bool, err error) {
-	isCheap := func() bool { return !p.hasTried && len(p.all)*p.rowsPerInode <= p.searched }
+	isCheap := func() bool { return !p.hasTried && len(p.all)*rowsPerInode <= p.searched }
 	if !p.hasAll && isCheap() {
 		err = p.readChanges(ctx)
 	}

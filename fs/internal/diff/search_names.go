@@ -63,25 +63,6 @@ func (s *scan) readAll(ctx context.Context, found func(dir, ino lcfs.Ino, isDir 
 	return err
 }
 
-// listNames stands in for masters that lack FindNames. Each page searches one directory.
-func listNames(ctx context.Context, m Moment, q *wire.FindNames, wants func(lcfs.Ino) bool) (*wire.FoundNames, error) {
-	dir := q.Dirs[len(q.Dirs)-1]
-	list, _, err := m.List(ctx, lcfs.Ino(dir))
-	if kind := lcfs.KindOf(err); err != nil && kind != lcfs.Stale && kind != lcfs.NotDir && !IsOmitted(err) {
-		return nil, err
-	}
-	page := &wire.FoundNames{Dirs: q.Dirs[:len(q.Dirs)-1], Searched: uint32(1 + len(list))}
-	for _, e := range list {
-		if wants(e.Ino) {
-			page.Names = append(page.Names, &wire.FoundName{Dir: dir, Ino: uint64(e.Ino), IsDir: e.IsDir()})
-		}
-		if q.Deep && e.IsDir() {
-			page.Dirs = append(page.Dirs, uint64(e.Ino))
-		}
-	}
-	return page, nil
-}
-
 // countName reports whether an inode has a missing name, and counts one as found.
 func countName(missing map[lcfs.Ino]uint32, ino lcfs.Ino) bool {
 	n := missing[ino]
@@ -98,7 +79,7 @@ func countName(missing map[lcfs.Ino]uint32, ino lcfs.Ino) bool {
 // that moves meanwhile. A caller that needs all names compares their number with Nlink.
 func FindDirs(ctx context.Context, master Master, m Moment, snapshot uint64, root lcfs.Ino,
 	inos []lcfs.Ino) (map[lcfs.Ino][]lcfs.Ino, error) {
-	f := &dirFinder{master: master, moment: m, snapshot: snapshot, dirs: map[lcfs.Ino][]lcfs.Ino{}}
+	f := &dirFinder{master: master, snapshot: snapshot, dirs: map[lcfs.Ino][]lcfs.Ino{}}
 	for part := range slices.Chunk(inos, maxSearched) {
 		attrs, err := ReadAttrsDespite(ctx, m, part,
 			func(err error) bool { return IsOmitted(err) || lcfs.KindOf(err) == lcfs.Corrupt },
@@ -129,11 +110,9 @@ func FindDirs(ctx context.Context, master Master, m Moment, snapshot uint64, roo
 
 // dirFinder holds the state of FindDirs.
 type dirFinder struct {
-	master       Master
-	moment       Moment
-	snapshot     uint64
-	isOldMasters bool
-	dirs         map[lcfs.Ino][]lcfs.Ino
+	master   Master
+	snapshot uint64
+	dirs     map[lcfs.Ino][]lcfs.Ino
 }
 
 // searchDirs finds the names of the inodes in missing anew. It ends once none is missing.
@@ -143,7 +122,7 @@ func (f *dirFinder) searchDirs(ctx context.Context, dirs []lcfs.Ino, deep bool, 
 		q.Inodes = append(q.Inodes, uint64(ino))
 		delete(f.dirs, ino)
 	}
-	for s := newScan(f.findNames, q, dirs); len(missing) > 0 && !s.isDone(); {
+	for s := newScan(f.master.FindNames, q, dirs); len(missing) > 0 && !s.isDone(); {
 		_, err := s.readPage(ctx, func(dir, ino lcfs.Ino, _ bool) {
 			if countName(missing, ino) {
 				f.dirs[ino] = append(f.dirs[ino], dir)
@@ -154,19 +133,4 @@ func (f *dirFinder) searchDirs(ctx context.Context, dirs []lcfs.Ino, deep bool, 
 		}
 	}
 	return nil
-}
-
-func (f *dirFinder) findNames(ctx context.Context, q *wire.FindNames) (page *wire.FoundNames, err error) {
-	if !f.isOldMasters {
-		page, err = f.master.FindNames(ctx, q)
-		f.isOldMasters = lcfs.KindOf(err) == lcfs.Unsupported
-	}
-	if !f.isOldMasters {
-		return page, err
-	}
-	page, err = listNames(ctx, f.moment, q, func(lcfs.Ino) bool { return true })
-	if lcfs.KindOf(err) == lcfs.Corrupt {
-		return &wire.FoundNames{Dirs: q.Dirs[:len(q.Dirs)-1]}, nil
-	}
-	return page, err
 }

@@ -18,7 +18,6 @@ import (
 type fakeMaster struct {
 	trees    [2]*tree // by number
 	changed  inoSet
-	isOld    bool
 	searched uint32 // the cost of a page, which decides the way of the search
 	pages    int
 }
@@ -35,14 +34,23 @@ func (m *fakeMaster) Changes(_ context.Context, _, _ uint64, after []byte) (*wir
 }
 
 func (m *fakeMaster) FindNames(ctx context.Context, q *wire.FindNames) (*wire.FoundNames, error) {
-	if m.pages++; m.isOld {
-		return nil, lcfs.E("read message", lcfs.Unsupported, nil)
+	m.pages++
+	dir := q.Dirs[len(q.Dirs)-1]
+	list, _, err := m.trees[q.Snapshot].List(ctx, lcfs.Ino(dir))
+	if kind := lcfs.KindOf(err); err != nil && kind != lcfs.Stale && kind != lcfs.NotDir {
+		return nil, err
 	}
-	page, err := listNames(ctx, m.trees[q.Snapshot], q, func(ino lcfs.Ino) bool {
-		return slices.Contains(q.Inodes, uint64(ino)) || len(q.Inodes) == 0 && Search{changed: m.changed}.MayDiffer(ino)
-	})
-	page.Searched = m.searched
-	return page, err
+	page := &wire.FoundNames{Dirs: q.Dirs[:len(q.Dirs)-1], Searched: m.searched}
+	for _, e := range list {
+		isChanged := len(q.Inodes) == 0 && Search{changed: m.changed}.MayDiffer(e.Ino)
+		if isChanged || slices.Contains(q.Inodes, uint64(e.Ino)) {
+			page.Names = append(page.Names, &wire.FoundName{Dir: dir, Ino: uint64(e.Ino), IsDir: e.IsDir()})
+		}
+		if q.Deep && e.IsDir() {
+			page.Dirs = append(page.Dirs, uint64(e.Ino))
+		}
+	}
+	return page, nil
 }
 
 func (m *fakeMaster) planSearch(t *testing.T, before Moment, below lcfs.Ino) Search {
@@ -74,10 +82,10 @@ func (damagedTree) Attrs(context.Context, []lcfs.Ino) (map[lcfs.Ino]ops.Attr, er
 // checkSearches wants each way of the search to lead to each changed inode below a directory.
 func checkSearches(t *testing.T, seed uint64, m *fakeMaster, below lcfs.Ino) {
 	t.Helper()
-	for way := range 6 {
-		m.isOld, m.searched = way%3 == 2, uint32(way%3)<<20
+	for way := range 4 {
+		m.searched = uint32(way%2) << 20
 		var before Moment = m.trees[1]
-		if way >= 3 {
+		if way >= 2 {
 			before = damagedTree{m.trees[1]}
 		}
 		search := m.planSearch(t, before, below)
@@ -123,7 +131,7 @@ func TestSearchOfFewChanges(t *testing.T) {
 	}
 }
 
-// TestFindDirs looks for all inodes of random trees, also with old masters.
+// TestFindDirs looks for all inodes of random trees.
 func TestFindDirs(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
@@ -138,7 +146,7 @@ func TestFindDirs(t *testing.T) {
 				want[ino] = append(want[ino], dir)
 			}
 		}
-		got, err := FindDirs(t.Context(), &fakeMaster{trees: [2]*tree{at}, isOld: seed%2 == 0}, at, 0, lcfs.RootIno,
+		got, err := FindDirs(t.Context(), &fakeMaster{trees: [2]*tree{at}}, at, 0, lcfs.RootIno,
 			append(slices.Collect(maps.Keys(at.inodes)), 999))
 		for _, dirs := range got {
 			slices.Sort(dirs)

@@ -28,8 +28,7 @@ type Edit struct {
 	Order    uint64 // rises with each commit
 	Time     time.Time
 	Ino      lcfs.Ino
-	// OnlyTimes marks a touch: a Content edit that has changed nothing but the mtime. Masters do
-	// not tell that while one of them runs lcfs 0.4.
+	// OnlyTimes marks a touch: a Content edit that has changed nothing but the mtime.
 	OnlyTimes bool
 
 	// Only Unlink and Link have these fields.

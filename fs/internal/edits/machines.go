@@ -24,7 +24,7 @@ func (id MachineID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
 
 type machine struct {
 	label, host string
-	key         string // the member key in hex; a leader of 0.4 sends none
+	key         string // the member key in hex; "" if the machine has shown none
 	removed     bool
 }
 
@@ -92,12 +92,10 @@ func (ms Machines) Find(text string) ([]MachineID, error) {
 }
 
 // HasMountAmong reports whether one of the silent mounts belongs to one of some machines, and can
-// still send changes. With a leader of 0.4, all mounts on a machine's host count.
+// still send changes.
 func (ms Machines) HasMountAmong(ids []MachineID, silent *wire.MountsFlushed) bool {
 	return slices.ContainsFunc(ids, func(id MachineID) bool {
-		isOnHost := func(at string) bool { return strings.HasPrefix(at, ms.all[id].host+":") }
-		return !ms.all[id].removed && (slices.Contains(silent.GetMachines(), uint64(id)) ||
-			len(silent.GetMachines()) == 0 && slices.ContainsFunc(silent.GetWithout(), isOnHost))
+		return !ms.all[id].removed && slices.Contains(silent.GetMachines(), uint64(id))
 	})
 }
 

@@ -58,12 +58,10 @@ func TestReusedLabel(t *testing.T) {
 func TestSilentMounts(t *testing.T) {
 	ms := newMachines([]*wire.Machine{{Id: 1, Host: "a"}, {Id: 2, Host: "a"}, {Id: 3, Host: "a", Removed: true},
 		{Id: 4, Host: "b"}})
-	for _, c := range []struct{ silent, want []uint64 }{{[]uint64{1, 3}, []uint64{1}}, {nil, []uint64{1, 2}}} {
-		silent := &wire.MountsFlushed{Without: []string{"a:/mnt"}, Machines: c.silent}
-		for id := range uint64(5) {
-			if got := ms.HasMountAmong([]MachineID{MachineID(id)}, silent); got != slices.Contains(c.want, id) {
-				t.Errorf("with %v, machine %d is silent: %t", silent, id, got)
-			}
+	silent := &wire.MountsFlushed{Without: []string{"a:/mnt"}, Machines: []uint64{1, 3}}
+	for id := range MachineID(5) {
+		if got := ms.HasMountAmong([]MachineID{id}, silent); got != (id == 1) {
+			t.Errorf("machine %d is silent: %t", id, got)
 		}
 	}
 }

@@ -24,8 +24,7 @@ type Master interface {
 	FlushMounts(context.Context) (*wire.MountsFlushed, error)
 }
 
-// Reader reads the edits of a volume, for one goroutine. Its methods fail with Kind Unsupported if
-// the masters run an older release.
+// Reader reads the edits of a volume, for one goroutine.
 type Reader struct {
 	master   Master
 	ring     *keys.Ring
@@ -37,14 +36,6 @@ func NewReader(m Master, ring *keys.Ring) *Reader {
 	return &Reader{master: m, ring: ring, creators: map[lcfs.Ino]MachineID{}}
 }
 
-func explainOldMasters(err error) error {
-	if lcfs.KindOf(err) != lcfs.Unsupported {
-		return err
-	}
-	return lcfs.Errorf("read edits", lcfs.Unsupported, "a master runs an older release, which does not record who changes files").
-		WithRemedy("upgrade all masters; 'lcfs snapshot diff' and 'lcfs restore-files' work without that")
-}
-
 // Flush has the volume's mounts send their pending changes, as far as the mounts answer.
 func (r *Reader) Flush(ctx context.Context) error {
 	_, err := r.FlushAll(ctx)
@@ -53,8 +44,7 @@ func (r *Reader) Flush(ctx context.Context) error {
 
 // FlushAll is Flush, and returns the mounts that have not answered.
 func (r *Reader) FlushAll(ctx context.Context) (*wire.MountsFlushed, error) {
-	silent, err := r.master.FlushMounts(ctx)
-	return silent, explainOldMasters(err)
+	return r.master.FlushMounts(ctx)
 }
 
 // Read returns the edits since a snapshot. With only, it returns just the edits of these inodes'
@@ -115,7 +105,7 @@ func (r *Reader) readPages(ctx context.Context, q *wire.ListEdits, list *List, a
 	for {
 		page, err := r.master.ListEdits(ctx, q)
 		if err != nil {
-			return explainOldMasters(err)
+			return err
 		}
 		for _, row := range page.GetRows() {
 			if list.Edits, err = r.appendRow(list.Edits, row); err != nil {
@@ -183,7 +173,7 @@ func (r *Reader) FindCreator(ctx context.Context, ino lcfs.Ino) (MachineID, erro
 	if _, ok := r.creators[number]; !ok {
 		found, err := r.master.FindCreators(ctx, ino)
 		if err != nil {
-			return 0, explainOldMasters(err)
+			return 0, err
 		}
 		r.creators[number] = MachineID(found[0])
 	}
@@ -193,5 +183,5 @@ func (r *Reader) FindCreator(ctx context.Context, ino lcfs.Ino) (MachineID, erro
 // ListMachines returns the machines that have mounted the volume, also those with removed keys.
 func (r *Reader) ListMachines(ctx context.Context) (Machines, error) {
 	all, err := r.master.ListMachines(ctx)
-	return newMachines(all), explainOldMasters(err)
+	return newMachines(all), err
 }

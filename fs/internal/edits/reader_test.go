@@ -40,8 +40,8 @@ func TestReadDropsRepeats(t *testing.T) {
 
 func TestReadFails(t *testing.T) {
 	for want, m := range map[string]pagedMaster{
-		"upgrade all masters": {err: lcfs.E("ask", lcfs.Unsupported, nil)},
-		"invalid edit":        {rows: []*wire.EditRow{newRow(4, 10, Link)}},
+		"ask":          {err: lcfs.E("ask", lcfs.Stale, nil)},
+		"invalid edit": {rows: []*wire.EditRow{newRow(4, 10, Link)}},
 	} {
 		if _, err := NewReader(m, nil).Read(t.Context(), 4); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)

@@ -13,7 +13,7 @@ import (
 // uncommitted bytes where Write has put them. A buffer holds one range of its file. Where buffers
 // overlap, the later record has the newer bytes (isLatestBuffer).
 
-// The words of a handover.File. Its body is the FID; 0.5 adds a time, which it does not need.
+// The words of a handover.File. Its body begins with the FID.
 const (
 	fileIno     = iota
 	fileMtime   // file.mtime
@@ -50,7 +50,6 @@ func (f *file) recordHistory() {
 }
 
 // inheritHistories gives the files their histories. files has them by the order of their records.
-// A process of 0.4 leaves no history, or an old one. More versions then count as changes.
 func (d *Data) inheritHistories(files map[uint64]*file) {
 	for _, r := range d.cfg.Shared.Inherited(handover.History) { // oldest first
 		f := files[r.Word(historyOf)]

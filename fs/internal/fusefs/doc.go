@@ -9,7 +9,8 @@
 // "latest" leads different programs to different snapshots (snapshot_latest.go). An inode that
 // loses its last name stays until its FORGET, because programs may use it without a handle
 // (kernelcache_removed.go). A request may also change an inode that another mount has replaced
-// since the lookup (ops.Volume.ChangeEvenIfReplaced). A link starts over instead (ops.Volume.LinkForKernel).
+// since the lookup (ops.Volume.ChangeEvenIfReplaced). A link starts over instead
+// (ops.Volume.LinkForKernel).
 //
 // The kernel checks permissions (default_permissions), and its writeback cache is off
 // (docs/internals/adr/0006). The kernel may cache metadata only as long as the mount trusts its

@@ -31,7 +31,7 @@ type inodeCache struct {
 const (
 	pagesIno    = iota
 	pagesSize   // inodeCache.reported.size
-	pagesSetACL // see noteSetACL; 0.4 ignores it
+	pagesSetACL // see noteSetACL
 )
 
 // setReported is called with handles.mu held.

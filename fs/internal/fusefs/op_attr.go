@@ -26,8 +26,9 @@ func (fs *filesystem) getattr(r *request) error {
 		return err
 	}
 	// With fs.protected_hardlinks, link asks for its source's attributes. For a file without a name
-	// it would fail at once, and ops.Volume.LinkForKernel could not have the source looked up again.
-	// Temporary files, which are open for reading and writing, are spared the look into /proc.
+	// it would fail at once, and ops.Volume.LinkForKernel could not have the source looked up
+	// again. Temporary files, which are open for reading and writing, are spared the look into
+	// /proc.
 	if !forRead && ops.IsRemovedFile(&a) && !fs.files.handles.isMappable(a.Ino) && caller.IsLinking(r.thread) {
 		a.Nlink, a.Trust = 1, 0
 	}

@@ -33,7 +33,7 @@ func (fs *filesystem) ioctl(r *request) error {
 func (fs *filesystem) syncfs(r *request) error { return fs.vol.SyncFS(r.call, fs.trust) }
 
 // Sync makes all changes durable in the mount that contains path. Kind Unsupported: path is in no
-// lcfs mount, or the mount runs an older release.
+// lcfs mount.
 func Sync(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

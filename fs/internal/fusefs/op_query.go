@@ -37,16 +37,14 @@ func (fs *filesystem) answerQuery(r *request, name string) error {
 	return r.answerXattr(text[:min(len(text), maxQueryAnswer)], nil)
 }
 
-// Query sends a query to the mount that contains path. Kinds: Unavailable, the mount has answered
-// with an error; Unsupported, the mount runs an older release. Other errors are those of the
+// Query sends a query to the mount that contains path. Kind Unavailable: the mount has answered
+// with an error. Other errors are those of the
 // kernel.
 func Query(path, name string) error {
 	text := make([]byte, maxQueryAnswer)
 	for {
 		switch n, err := unix.Lgetxattr(path, name, text); {
 		case err == unix.EINTR:
-		case err == unix.EOPNOTSUPP:
-			return lcfs.Errorf("ask the mount", lcfs.Unsupported, "it runs a release before 0.5")
 		case err != nil:
 			return &os.PathError{Op: "ask the mount at", Path: path, Err: err}
 		case n > 0:

@@ -83,7 +83,7 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 	}
 	cfg.Shared.EndNotes(isOpen)
 	handles.inherit(vol, isOpen)
-	vol.KeepLostLocks(s.fs.owners.inherit())
+	s.fs.owners.inherit()
 	s.fs.latest.inherit()
 	s.fs.cutOff.inherit()
 	return s, nil

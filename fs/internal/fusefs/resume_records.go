@@ -13,7 +13,8 @@ import (
 )
 
 // The words of a handover.Handle. The body of a file's handle is the FID, and since 0.5 its
-// ops.OpenTime. The body of a directory's handle is dirHandle.assumed, since 0.6.
+// ops.OpenTime. The body of a directory's handle is dirHandle.assumed, since 0.6. A record keeps
+// its form through all takeovers.
 const (
 	handleNumber = iota
 	handleIno
@@ -130,10 +131,9 @@ func (h *handles) recordOwner(o *lockOwner, flock bool) handover.Record {
 	return h.shared.Put(handover.LockOwner, body, o.fh, o.id, o.seen.Load(), uint64(o.files.PID), handover.Flag(flock))
 }
 
-// inherit adds the owners of the previous process. Call it after handles.inherit. It returns their
-// ids, by file.
-func (t *lockOwners) inherit() map[lcfs.Ino]map[uint64]bool {
-	h, ids := t.handles, map[lcfs.Ino]map[uint64]bool{}
+// inherit adds the owners of the previous process. Call it after handles.inherit.
+func (t *lockOwners) inherit() {
+	h := t.handles
 	for _, r := range h.shared.Inherited(handover.LockOwner) {
 		fh := r.Word(ownerHandle)
 		f, _, ok := h.noteLock(fh, r.Word(ownerFlock) != 0)
@@ -155,12 +155,7 @@ func (t *lockOwners) inherit() map[lcfs.Ino]map[uint64]bool {
 		if h.last = max(h.last, o.seen.Load()); isNew {
 			o.releaseTurn()
 		}
-		if ids[f.Ino] == nil {
-			ids[f.Ino] = map[uint64]bool{}
-		}
-		ids[f.Ino][o.id] = true
 	}
-	return ids
 }
 
 // recordPins records the pins of a program. The body of a handover.Pins is Program.Start.

@@ -67,7 +67,7 @@ func (w *Worker) Progress() Progress {
 }
 
 // Run reseals inodes until none is older than the current epoch. It returns an error if ctx ends
-// first. Kind Unsupported means that the masters are of an older release.
+// first.
 func (w *Worker) Run(ctx context.Context) error {
 	lastEpoch, lastDone := uint32(0), 0
 	for pause := firstRest; ; {
@@ -83,8 +83,6 @@ func (w *Worker) Run(ctx context.Context) error {
 			return nil
 		case ctx.Err() != nil:
 			return interruptedError(ctx)
-		case lcfs.KindOf(err) == lcfs.Unsupported:
-			return err
 		case err == nil && failed == 0:
 			pause = firstRest
 			continue

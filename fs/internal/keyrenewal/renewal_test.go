@@ -122,15 +122,3 @@ func TestFailure(t *testing.T) {
 		t.Errorf("the last failure is %v", err)
 	}
 }
-
-// TestOldMasters ends where masters cannot tell what is old.
-func TestOldMasters(t *testing.T) {
-	w := (&volume{present: 2}).worker()
-	w.cfg.Older = func(context.Context, uint32, lcfs.Ino, int) (*wire.OlderReply, error) {
-		return nil,
-			lcfs.Unsupported
-	}
-	if err := w.Run(context.Background()); !errors.Is(err, lcfs.Unsupported) {
-		t.Errorf("run: %v", err)
-	}
-}

@@ -137,7 +137,7 @@ func (n *Node) canPrefetchExtents() bool {
 }
 
 // firstWindowsOf requests the extents of small files, without their records. Leases cover records,
-// so such a request touches no lease on a directory, with masters of any release.
+// so such a request touches no lease on a directory.
 func firstWindowsOf(files []lcfs.Ino) []*wire.WindowRef {
 	windows := make([]*wire.WindowRef, len(files))
 	for i, ino := range files {
@@ -149,9 +149,6 @@ func firstWindowsOf(files []lcfs.Ino) []*wire.WindowRef {
 // prefetchExtents caches the extents of small files, and the rows of their chunks.
 func (f *fetcher) prefetchExtents(ctx context.Context, files []lcfs.Ino) error {
 	rows, _, err := f.getIfFree(ctx, &wire.Get{Windows: firstWindowsOf(files)})
-	if lcfs.KindOf(err) == lcfs.Unsupported && f.holdsLease() { // so no other mount has the whole volume
-		rows, _, err = f.getRows(ForUpkeep(ctx), &wire.Get{Windows: firstWindowsOf(files)})
-	}
 	if err != nil {
 		return err
 	}
@@ -160,12 +157,6 @@ func (f *fetcher) prefetchExtents(ctx context.Context, files []lcfs.Ino) error {
 	f.cache.mu.Unlock()
 	f.cachePrefetchedExtents(files, extentsByFile(rows))
 	return nil
-}
-
-func (f *fetcher) holdsLease() bool {
-	f.cache.mu.Lock()
-	defer f.cache.mu.Unlock()
-	return len(f.cache.leases.held) > 0
 }
 
 func extentsByFile(rows *wire.Rows) map[lcfs.Ino][]*wire.FileRow {

@@ -32,7 +32,7 @@ const (
 const (
 	commandSeq = iota
 	commandAlone
-	commandAfter // earlier releases leave 0 here, and ignore it
+	commandAfter
 )
 
 // completionMark says that a change completes a request; see handover.Note.

@@ -135,10 +135,6 @@ func (v *DB) ReviewKernelHolds(all bool, review func(ino lcfs.Ino, file bool)) {
 func (v *DB) inheritKernelHolds() {
 	for _, r := range v.journal.shared.Inherited(handover.KernelHold) {
 		ino := lcfs.Ino(r.Word(kernelHoldIno))
-		if v.opens.kernelHold(ino) != nil { // an earlier release has served the mount in between
-			r.Drop()
-			continue
-		}
 		h := &kernelHold{record: r, file: r.Word(kernelHoldFile) != 0}
 		h.Project, h.User = lcfs.ProjectID(r.Word(kernelHoldProject)), shares.User(r.Word(kernelHoldUser))
 		v.opens.addInheritedHandle(ino, lcfs.FID{}).kernel = h

@@ -51,14 +51,13 @@
 //
 //	failure                                     result
 //	the welcome gets lost                       the next hello asks again
-//	a new term has begun, or 0.5 leads          the locks are lost
+//	a new term has begun                        the locks are lost
 //	a request waits behind a lost lock          it fails, if the lock is one of this mount
 //	the masters have gone back                  the locks are lost
 //	a file's creation is pending                a lock waits for the masters' answer
 //	the process ends before the verdict         the locks are lost
 //	a program unlocks before the verdict        the leader gets the unlock after the hello
 //	the session ends again                      lost locks stay lost
-//	a process of 0.5 has lost the locks         see lock_lost_inherit.go
 //
 // # SQLite in WAL mode
 //

@@ -234,7 +234,7 @@ func TestInheritLocks(t *testing.T) {
 	p.stop()
 }
 
-// TestInheritLostLocks wants a lost lock to last as long as its owner.
+// TestInheritLostLocks wants a lost lock to outlast takeovers.
 func TestInheritLostLocks(t *testing.T) { harness.RunInVirtualTime(t, testInheritLostLocks) }
 
 func testInheritLostLocks(t *testing.T) {
@@ -245,11 +245,9 @@ func testInheritLostLocks(t *testing.T) {
 	p := w.startProcess(t, conn, handovertest.New(t))
 	must(t, p.vol.Lock(bg, locks.Lock{Ino: root, Owner: locks.Owner{ID: 1}, Range: lcfs.Range{Len: 1}}, false))
 	p.vol.LoseLocks()
-	for _, isOpen := range []bool{true, true, false} {
-		p = p.dieAndRestart(t, w, false)
-		p.vol.KeepLostLocks(map[lcfs.Ino]map[uint64]bool{root: {1: isOpen, 2: true}})
-		if p.vol.HasLostLocks() != isOpen {
-			t.Errorf("the owner has the file open: %v; it has a lost lock: %v", isOpen, !isOpen)
+	for range 2 {
+		if p = p.dieAndRestart(t, w, false); !p.vol.HasLostLocks() {
+			t.Error("the new process knows no lost lock")
 		}
 	}
 	p.stop()

@@ -7,6 +7,7 @@ import (
 
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/shares"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 	"lcfs/pkg/wait"
@@ -19,18 +20,23 @@ const verdictPause = 10 * time.Millisecond
 // heldLocks.mu guards the fields that are not atomic.
 type lostLocks struct {
 	table    lockTable
-	doubtful map[holding]bool         // the next welcome says whether these come back
-	former   map[lcfs.Ino]*formerLoss // see retakeFormerLosses
+	doubtful map[holding]bool // the next welcome says whether these come back
 
 	isInUse atomic.Bool   // the table has locks, or a verdict is missing
 	ends    atomic.Uint64 // sessions that have ended with locks
 }
 
 func newLostLocks() *lostLocks {
-	return &lostLocks{table: newLockTable(), doubtful: map[holding]bool{}, former: map[lcfs.Ino]*formerLoss{}}
+	return &lostLocks{table: newLockTable(), doubtful: map[holding]bool{}}
 }
 
-func (lost *lostLocks) awaitsVerdict() bool { return len(lost.doubtful)+len(lost.former) > 0 }
+// inherit takes over the lost locks of the previous process.
+func (lost *lostLocks) inherit(shared *handover.Memory) {
+	lost.table.inherit(shared, handover.LostLock)
+	lost.updateUse()
+}
+
+func (lost *lostLocks) awaitsVerdict() bool { return len(lost.doubtful) > 0 }
 
 func (lost *lostLocks) updateUse() {
 	lost.isInUse.Store(len(lost.table.charges) > 0 || lost.awaitsVerdict())
@@ -182,7 +188,7 @@ func (v *Volume) ListLostLocks() []locks.Lock {
 	defer h.mu.Unlock()
 	var list []locks.Lock
 	for _, l := range h.lost.table.Held() {
-		if !h.lost.doubtful[fileAndOwnerOf(&l)] && h.lost.former[l.Ino] == nil {
+		if !h.lost.doubtful[fileAndOwnerOf(&l)] {
 			list = append(list, l)
 		}
 	}

@@ -85,7 +85,6 @@ func (v *Volume) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() { v.defragmentLoop(ctx) })
-	loops.Go(func() { v.retakeFormerLosses(ctx) })
 	loops.Go(func() { v.rules.loadMissingRules(ctx, v.data) })
 	tick := wait.NewTicker(time.Second)
 	defer tick.Stop()

@@ -160,7 +160,7 @@ func (rs *Rooms) settledCosts(r *room) map[lcfs.Ino]int64 {
 // applyAnswer takes the answer to a request that was sent behind the settled costs.
 func (a *allowance) applyAnswer(answer *wire.Reservation, settled map[lcfs.Ino]int64) {
 	a.answered = lcfs.MaxQuota
-	if answer != nil && answer.MetadataLeft != nil { // older masters count no metadata
+	if answer != nil && answer.MetadataLeft != nil {
 		a.answered = min(max(*answer.MetadataLeft, -lcfs.MaxQuota), a.answered)
 	}
 	a.dropUnseenCosts(settled)

@@ -73,9 +73,7 @@ func (rs *Rooms) sendReservation(ctx context.Context, r *room, q request) (Claim
 		Project: uint64(r.id), Keep: toWireAmount(keep), Need: toWireAmount(need), Want: toWireAmount(want),
 		Overdraw: q.overdraw}}})
 	answer := result.GetReservation()
-	if lcfs.KindOf(err) == lcfs.Unsupported { // older masters store any number, and have no projects
-		answer = &wire.Reservation{Unlimited: true}
-	} else if err != nil {
+	if err != nil {
 		return Claim{}, false, err
 	}
 	held := lcfs.Amount{Bytes: answer.GetHeld().GetBytes(), Files: answer.GetHeld().GetFiles()}

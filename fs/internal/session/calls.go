@@ -43,20 +43,19 @@ type calls struct {
 	flush  func()        // Session.Send
 	number atomic.Uint64 // of the last request for a lock
 
-	mu         sync.Mutex // guards the fields below, and the marked fields of Session and stream
-	sid        lcfs.SessionID
-	seq        uint64                 // of the last command
-	open       map[uint64]openCommand // commands without a result, by number
-	queue      []*call                // to be sent, in order
-	full       bool                   // the head of the queue must wait for earlier results
-	asked      map[uint64]*call       // sent on the present stream and not answered, by id
-	lastID     uint64                 // of the last message
-	barred     error                  // why the masters no longer serve this mount; nil: they do
-	refused    error                  // the last permanent error since the welcome
-	fenced     bool                   // the session is over, the next has not begun
-	closed     bool
-	prefetches bool            // the leader of the present stream knows Get.if_free
-	record     handover.Record // see inherit.go
+	mu      sync.Mutex // guards the fields below, and the marked fields of Session and stream
+	sid     lcfs.SessionID
+	seq     uint64                 // of the last command
+	open    map[uint64]openCommand // commands without a result, by number
+	queue   []*call                // to be sent, in order
+	full    bool                   // the head of the queue must wait for earlier results
+	asked   map[uint64]*call       // sent on the present stream and not answered, by id
+	lastID  uint64                 // of the last message
+	barred  error                  // why the masters no longer serve this mount; nil: they do
+	refused error                  // the last permanent error since the welcome
+	fenced  bool                   // the session is over, the next has not begun
+	closed  bool
+	record  handover.Record // see inherit.go
 }
 
 // ID returns the id of the present session.
@@ -224,10 +223,6 @@ func (cs *calls) dequeue() *wire.Up {
 		}
 		cs.queue = cs.queue[1:]
 		if c.over {
-			continue
-		}
-		if c.up.GetGet().GetIfFree() && !cs.prefetches { // an older leader would recall leases
-			go c.done(nil, lcfs.Errorf("prefetch", lcfs.Unsupported, "the leader runs an older release"))
 			continue
 		}
 		c.up.Id, c.sent = cs.newID(), cs.clock()

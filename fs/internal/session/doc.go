@@ -37,7 +37,7 @@
 // This package passes on the masters' grants and recalls, and lists the mount's leases in each
 // hello. Package metadata acts on leases, and master/internal/sessions has their rules. In this
 // package's API, the lease on the whole volume is the directory lcfs.WholeVolume. On the wire it
-// has a number instead, because older masters and mounts know it in that form.
+// has a number instead.
 //
 // # Membership
 //

@@ -7,10 +7,7 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// The requests of this file fail with Kind Unsupported if the leader runs an older release.
-
-// ListEdits returns one page of edits. Kinds: Stale, the snapshot is gone; Unsupported, also if
-// another master runs an older release.
+// ListEdits returns one page of edits. Kind Stale: the snapshot is gone.
 func (cs *calls) ListEdits(ctx context.Context, q *wire.ListEdits) (*wire.Edits, error) {
 	q.Touches = true
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_ListEdits{ListEdits: q}})

@@ -19,7 +19,7 @@ const (
 	recordLease              // Session.lease
 	recordTrust              // Session.trust
 	recordZero               // masterClock.zero
-	recordMembers            // Welcome.Members
+	_                        // 1, for a process of 0.6
 	recordIncarnation        // Session.incarnation
 )
 
@@ -36,7 +36,7 @@ func (s *Session) recordForHandover() {
 		body = fields.AppendBytes(body, addr[:min(len(addr), maxAddr)])
 	}
 	s.record.Replace(s.cfg.Shared.Put(handover.SessionOf, body, s.seq, s.lease, uint64(s.trust), uint64(s.time.zero),
-		handover.Flag(s.welcome.GetMembers()), uint64(s.incarnation.Load())))
+		1, uint64(s.incarnation.Load())))
 }
 
 // Limits for the parts of the record that the masters choose. Honest masters stay far below them.
@@ -69,7 +69,7 @@ func Inherit(cfg Config) (*Session, error) {
 	s := newSession(cfg)
 	s.record, s.sid, s.seq, s.lease = record, sid, record.Word(recordSeq), record.Word(recordLease)
 	s.trust, s.time.zero = time.Duration(record.Word(recordTrust)), int64(record.Word(recordZero))
-	s.position, s.welcome = position, &wire.Welcome{Members: record.Word(recordMembers) != 0}
+	s.position, s.welcome = position, &wire.Welcome{}
 	s.incarnation.Store(uint32(record.Word(recordIncarnation)))
 	s.maybeWelcomed = true
 	s.lockFiles.inherit(s.sid)

@@ -110,8 +110,7 @@ func (s *Session) addDoubtfulLocks(hello *wire.Hello) {
 	}
 }
 
-// noteRegainedLocks tells the mount which of these locks the leader has granted. A leader of 0.5
-// grants none.
+// noteRegainedLocks tells the mount which of these locks the leader has granted.
 func (s *Session) noteRegainedLocks(w *wire.Welcome) {
 	if s.cfg.Regained == nil {
 		return

@@ -3,9 +3,7 @@ package session
 import (
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -27,34 +25,6 @@ func startGet(s *Session, g *wire.Get) func() (*wire.Rows, error) {
 
 func (p *peer) answerNextGet(rows *wire.Rows) {
 	p.sendDown(&wire.Down{Id: p.nextRequest().Id, Body: &wire.Down_Rows{Rows: rows}})
-}
-
-// TestOlderLeaderGetsNoPrefetch also covers a prefetch that a newer leader has left unanswered.
-func TestOlderLeaderGetsNoPrefetch(t *testing.T) {
-	runInVirtualTime(t, func(t *testing.T, m *masters, _ *eventLog, cfg Config) {
-		s, p := m.openSession(cfg)
-		defer s.abandon()
-		first := startGet(s, &wire.Get{IfFree: true})
-		p.hangUp()
-		p = <-m.streams
-		p.sendDown(&wire.Down{Id: p.next().Id, Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Prefetches: true,
-			Now: time.Now().UnixNano()}}})
-		unanswered := startGet(s, &wire.Get{IfFree: true, Inodes: []uint64{2}})
-		if g := p.nextRequest().GetGet(); len(g.GetInodes()) != 1 {
-			t.Fatalf("the newer leader gets %v", g)
-		}
-		p.hangUp()
-		p, _ = m.welcomeNextStream(false)
-		startGet(s, &wire.Get{})
-		if g := p.nextRequest().GetGet(); g.GetIfFree() {
-			t.Fatalf("the older leader gets %v", g)
-		}
-		for i, await := range []func() (*wire.Rows, error){first, unanswered} {
-			if _, err := await(); lcfs.KindOf(err) != lcfs.Unsupported {
-				t.Errorf("prefetch %d: %v", i, err)
-			}
-		}
-	})
 }
 
 // TestGrantsCountOverStreams sends three grants on each of two streams. A leader counts only those

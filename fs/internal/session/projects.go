@@ -9,8 +9,7 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Projects lists the projects in the order of their numbers. Kind Unsupported: the master runs an
-// older release.
+// Projects lists the projects in the order of their numbers.
 func (cs *calls) Projects(ctx context.Context) ([]status.Project, error) {
 	const op = "list projects"
 	all := []status.Project{}

@@ -29,7 +29,6 @@ func (cs *calls) FindRuling(ctx context.Context, ids ...lcfs.ProjectID) ([]lcfs.
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FindRuling{FindRuling: find}})
 	rulings := make([]lcfs.ProjectID, len(ids))
 	switch found := d.GetRuling().GetProjects(); {
-	case lcfs.KindOf(err) == lcfs.Unsupported: // an older master has no projects
 	case err != nil:
 		return nil, err
 	case len(found) != len(ids):
@@ -49,8 +48,6 @@ func (cs *calls) FindReplicas(ctx context.Context, id lcfs.ProjectID) (uint8, er
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FindRuling{FindRuling: find}})
 	if found := d.GetRuling().GetReplicas(); len(found) > 0 {
 		return uint8(min(found[0], lcfs.MaxReplicas)), err
-	} else if lcfs.KindOf(err) == lcfs.Unsupported {
-		return 0, nil
 	}
 	return 0, err
 }

@@ -23,7 +23,7 @@ func (cs *calls) StatFS(ctx context.Context) (*wire.StatFSReply, error) {
 }
 
 // InodesBeforeEpoch lists at most limit inodes, with numbers above after, whose records are sealed
-// under a key older than epoch. Kind Unsupported: the master runs an older release.
+// under a key older than epoch.
 func (cs *calls) InodesBeforeEpoch(ctx context.Context, epoch uint32, after lcfs.Ino,
 	limit int) (*wire.OlderReply, error) {
 	older := &wire.Older{Epoch: epoch, After: uint64(after), Limit: uint32(limit)}
@@ -31,21 +31,21 @@ func (cs *calls) InodesBeforeEpoch(ctx context.Context, epoch uint32, after lcfs
 	return d.GetOlder(), err
 }
 
-// Snapshots lists the snapshots. Kind Unsupported: the master runs an older release.
+// Snapshots lists the snapshots.
 func (cs *calls) Snapshots(ctx context.Context) (*wire.Snapshots, error) {
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_ListSnapshots{ListSnapshots: &wire.ListSnapshots{}}})
 	return d.GetSnapshots(), err
 }
 
 // TakeTemporary takes a snapshot that ends with the session, in place of the one with the same tag,
-// and returns its name. Kind Unsupported: the master runs an older release.
+// and returns its name.
 func (cs *calls) TakeTemporary(ctx context.Context, tag uint64) (name string, err error) {
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_TakeTemporary{TakeTemporary: &wire.Temporary{Tag: tag}}})
 	return d.GetTemporary(), err
 }
 
 // TakeCleanUp takes the snapshot of a clean-up, and returns its name. A request that is repeated on
-// a new stream may take two. Kind Unsupported: a master runs an older release.
+// a new stream may take two.
 func (cs *calls) TakeCleanUp(ctx context.Context) (name string, err error) {
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_TakeCleanUp{TakeCleanUp: &wire.TakeCleanUp{}}})
 	return d.GetTemporary(), err
@@ -72,8 +72,7 @@ func (cs *calls) Changes(ctx context.Context, from, to uint64, after []byte) (*w
 	return d.GetChanges(), err
 }
 
-// FindNames returns one page of a search for names. Kinds: Stale, a snapshot is gone; Unsupported,
-// the leader runs an older release.
+// FindNames returns one page of a search for names. Kind Stale: a snapshot is gone.
 func (cs *calls) FindNames(ctx context.Context, q *wire.FindNames) (*wire.FoundNames, error) {
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FindNames{FindNames: q}})
 	return d.GetFoundNames(), err

@@ -76,6 +76,13 @@ func (h *eventLog) Ended(err error, renew func()) {
 	renew()
 }
 
+// presentRelease passes client.CheckRelease.
+type presentRelease struct{ wire.UnimplementedAdminServer }
+
+func (presentRelease) GetLineage(context.Context, *wire.LineageRequest) (*wire.LineageReply, error) {
+	return &wire.LineageReply{}, nil
+}
+
 // runInVirtualTime runs f in virtual time with masters and the configuration of a session with
 // them.
 func runInVirtualTime(t *testing.T, f func(t *testing.T, m *masters, h *eventLog, cfg Config)) {
@@ -84,6 +91,7 @@ func runInVirtualTime(t *testing.T, f func(t *testing.T, m *masters, h *eventLog
 		server := grpc.NewServer()
 		m := &masters{t: t, streams: make(chan *peer)}
 		wire.RegisterSessionServer(server, m)
+		wire.RegisterAdminServer(server, presentRelease{})
 		go server.Serve(l) //nolint:errcheck // ends with Stop
 		defer server.Stop()
 		h := &eventLog{}

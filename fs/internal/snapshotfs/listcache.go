@@ -114,9 +114,6 @@ func (k *listCache) sameOrNewest(ctx context.Context, was uint64) (*Info, error)
 func (k *listCache) fetch(ctx context.Context) (*snapshotList, error) {
 	now := &snapshotList{at: time.Now()}
 	r, err := k.master.Snapshots(ctx)
-	if lcfs.KindOf(err) == lcfs.Unsupported { // the master runs a release without snapshots
-		r, err = &wire.Snapshots{}, nil
-	}
 	now.fill(r)
 	k.mu.Lock()
 	defer k.mu.Unlock()

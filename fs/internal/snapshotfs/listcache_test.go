@@ -18,7 +18,6 @@ import (
 // masters have a list of snapshots, and take a while to tell it.
 type masters struct {
 	list  []*wire.Snapshot
-	err   error
 	asked atomic.Int64
 	later time.Duration // they answer
 }
@@ -28,7 +27,7 @@ func (m *masters) Get(context.Context, *wire.Get) (*wire.Rows, error) { return &
 func (m *masters) Snapshots(context.Context) (*wire.Snapshots, error) {
 	m.asked.Add(1)
 	time.Sleep(10*time.Millisecond + m.later)
-	return &wire.Snapshots{Dir: ".snapshots", Snapshots: m.list}, m.err
+	return &wire.Snapshots{Dir: ".snapshots", Snapshots: m.list}, nil
 }
 
 func newTree(t *testing.T, m *masters) *Tree {
@@ -126,31 +125,29 @@ func TestBriefSnapshots(t *testing.T) {
 }
 
 // TestAskedTogether has many look for the name of the snapshots at once, as every look-up of a name
-// that does not exist does: that takes one question a minute, also of masters that know of none.
+// that does not exist does: that takes one question a minute.
 func TestAskedTogether(t *testing.T) {
-	for _, err := range []error{nil, lcfs.E("read message", lcfs.Unsupported, nil)} {
-		synctest.Test(t, func(t *testing.T) {
-			m := &masters{err: err}
-			tree := newTree(t, m)
-			for range 2 {
-				var all sync.WaitGroup
-				for range 100 {
-					all.Go(func() {
-						if got := tree.IsHiddenName(t.Context(), ".snapshots"); got != (err == nil) {
-							t.Errorf("the name stands for snapshots: %v", got)
-						}
-						if tree.IsHiddenName(t.Context(), "other") || tree.IsHiddenName(t.Context(), "") {
-							t.Error("another name stands for snapshots")
-						}
-					})
-				}
-				all.Wait()
+	synctest.Test(t, func(t *testing.T) {
+		m := &masters{}
+		tree := newTree(t, m)
+		for range 2 {
+			var all sync.WaitGroup
+			for range 100 {
+				all.Go(func() {
+					if !tree.IsHiddenName(t.Context(), ".snapshots") {
+						t.Error("the name does not stand for snapshots")
+					}
+					if tree.IsHiddenName(t.Context(), "other") || tree.IsHiddenName(t.Context(), "") {
+						t.Error("another name stands for snapshots")
+					}
+				})
 			}
-			if n := m.asked.Load(); n != 1 {
-				t.Errorf("the masters were asked %d times", n)
-			}
-		})
-	}
+			all.Wait()
+		}
+		if n := m.asked.Load(); n != 1 {
+			t.Errorf("the masters were asked %d times", n)
+		}
+	})
 }
 
 // TestSilentMasters has programs go on making files while another master is elected.

@@ -41,7 +41,7 @@ const (
 	viewDir
 	viewBackup
 	viewLookups
-	viewUTC // an earlier release needs none: it takes UTC for a deleted snapshot
+	viewUTC
 )
 
 // inherit takes over the views of the previous process, whose nodes the kernel still has. If that

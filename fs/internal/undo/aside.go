@@ -16,7 +16,7 @@ func (p *planner) listLateWork() {
 	cfg.Machines, cfg.Enters = p.Machines, func(dir lcfs.Ino) bool { return p.folders[dir] != nil }
 	cfg.FindOpen = func(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]string, error) {
 		open, err := p.Aside.FindOpen(ctx, inos)
-		if kind := lcfs.KindOf(err); kind == lcfs.Busy || kind == lcfs.Unsupported { // only the clean-up must know all
+		if lcfs.KindOf(err) == lcfs.Busy { // only the clean-up must know all
 			err = nil
 		}
 		return open, err

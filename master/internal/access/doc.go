@@ -27,11 +27,9 @@
 //   - A request is replayed by somebody who knows token and seat. That yields no new name, and no
 //     certificate for a server that has served, or for a client that has mounted.
 //   - The masters are restored. That deletes the rows of all tokens, so their options mean nothing.
-//   - An older master leads, although none answered when the token was made. It refuses a token of
-//     lcfs.RoleMachine, and uses up any other at once.
 //
 // A token of lcfs.RoleMachine admits a master only while the cluster has fewer than three. Its
-// clients get names with pki.MachinePrefix, for which package mounts demands a key of the volume.
+// clients get names with pki.MachinePrefix.
 //
 // # Invitations
 //
@@ -43,12 +41,12 @@
 // invitation is open as long as that row has not expired.
 //
 //   - The leader changes, or an answer is lost. The inviter's next call opens the mailbox again.
-//   - An answer comes twice or late, or the inviter has died. Nobody adds a key. The guest has a
-//     name with pki.MachinePrefix, so its certificate alone opens no session.
+//   - An answer comes twice or late, or the inviter has died. Nobody adds a key. The guest's
+//     certificate alone opens no session.
 //   - A master makes up an answer, or changes one. The proof is wrong.
 //   - Another client floods the leader with answers. Without the token they reach no mailbox.
 //   - The inviter's machine is shut out. An option names it, so its invitations end first. An
-//     invitation without that option, as from a leader of 0.4, ends with any machine of its volume.
+//     invitation without that option, as 0.4 has stored it, ends with any machine of its volume.
 //
 // # Further volumes
 //

@@ -43,8 +43,8 @@ type Issuer struct {
 	invitations mailboxes
 }
 
-// Enrol uses a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist,
-// VersionMismatch; Limit if a token of lcfs.RoleMachine admits no further master; Busy if the
+// Enrol uses a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist;
+// Limit if a token of lcfs.RoleMachine admits no further master; Busy if the
 // token's volume is suspended.
 func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	const op = "enrol"
@@ -56,7 +56,7 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	defer i.enrolling.Unlock()
 	t, err := findAdmission(i.Self, r.Secret, r.Seat) // before anything is signed
 	if err == nil {
-		err = cmp.Or(t.checkRole(role), t.refuseOlderClient(r), i.RefuseOlderMaster(r), i.refuseSuspended(op, t.Volume))
+		err = cmp.Or(t.checkRole(role), i.refuseSuspended(op, t.Volume))
 	}
 	if err != nil {
 		return nil, err

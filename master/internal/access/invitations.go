@@ -97,11 +97,6 @@ func (i *Issuer) OpenInvitation(client string, r *wire.InviterRequest) (string, 
 	if err := i.checkCreator(client, r); err != nil {
 		return "", err
 	}
-	if r.TimeLimit && !i.Term.ClusterReaches(state.WithVolumes) {
-		return "", lcfs.Errorf("invite", lcfs.Unsupported,
-			"%s is older or does not answer: it could lead, and would serve expired members", i.Term.OlderMaster()).
-			WithRemedy("upgrade and start all masters, or leave out --until")
-	}
 	i.inviting.Lock()
 	defer i.inviting.Unlock()
 	if err := cmp.Or(i.Gate.CheckMember(lcfs.RoleClient, client), // ShutOut may have run meanwhile
@@ -125,8 +120,7 @@ func (i *Issuer) OpenInvitation(client string, r *wire.InviterRequest) (string, 
 
 // ShutOut makes the cluster refuse a client. It first ends the ways by which the machine could come
 // back: its volume's shared tokens, its own invitations, and those whose inviter is unknown. The
-// client gets the row of a master that has left, since older masters know no other kind of row and
-// ignore this kind.
+// client gets the row of a master that has left, as the state has no rows for clients.
 func (i *Issuer) ShutOut(client lcfs.ServerID) error {
 	volume := lcfs.VolumeOfClient(string(client))
 	i.inviting.Lock()

@@ -28,8 +28,7 @@ const (
 // within a minute (client.KeepRenewed), gets one of the new authority, and then trusts only that.
 // When all have done so, the leader drops the old authority from the state.
 //
-// Kinds: Busy; VersionMismatch if a master is older; Invalid if a member would be left out and
-// r.Force is false.
+// Kinds: Busy; Invalid if a member would be left out and r.Force is false.
 func (i *Issuer) ReplaceAuthority(ctx context.Context, r *wire.ReplaceAuthorityRequest,
 	send func(*wire.ReplaceAuthorityProgress) error) error {
 	const op = "replace authority"
@@ -82,9 +81,6 @@ func (i *Issuer) ReplaceAuthority(ctx context.Context, r *wire.ReplaceAuthorityR
 // proposeNewAuthority puts the secrets of a new authority into the log.
 func (i *Issuer) proposeNewAuthority(force bool) error {
 	const op = "replace authority"
-	if !i.Term.ClusterReaches(state.WithSnapshots) {
-		return lcfs.Errorf(op, lcfs.VersionMismatch, "a master runs lcfs 0.1, or does not answer")
-	}
 	i.issuing.Lock() // a certificate issued from here on would be missing from the list
 	defer i.issuing.Unlock()
 	known, away := i.KnownCertificates()

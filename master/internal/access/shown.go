@@ -33,7 +33,7 @@ func RecordKey(t *term.Term, ring *keys.Keyring, client string, member [32]byte)
 	}
 	var shown string
 	t.View(func(v *state.View) { shown = v.Option(state.KeyOfPrefix + client) })
-	if shown == hex.EncodeToString(member[:]) || isMember(ring, shown) || !t.ClusterAtLeast(state.WithSnapshots) {
+	if shown == hex.EncodeToString(member[:]) || isMember(ring, shown) {
 		return nil
 	}
 	_, err := t.Propose(&state.SetOption{Name: state.KeyOfPrefix + client, Value: hex.EncodeToString(member[:])})
@@ -41,8 +41,7 @@ func RecordKey(t *term.Term, ring *keys.Keyring, client string, member [32]byte)
 }
 
 // HasShownKey reports whether a client is known to have a key that opens its volume. RecordKey
-// covers only the machines of servers, and an older leader does not call it, so mounts count, too.
-// The answer holds only for a client that gets no session without a key.
+// covers only the machines of servers, so mounts count, too.
 func HasShownKey(v *state.View, client string) bool {
 	row, _ := v.In(lcfs.VolumeOfClient(client)).Keyring()
 	ring, err := keys.ParseKeyring(row.Data)

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"lcfs/master/internal/local"
@@ -24,7 +22,7 @@ import (
 const enoughMasters = 3
 
 // CreateToken makes a token with which uses machines can join in a role, within ttl. The token is a
-// secret. Kinds: Invalid; VersionMismatch if a master does not know shared tokens.
+// secret. Kind Invalid.
 func (i *Issuer) CreateToken(volume lcfs.VolumeNumber, role lcfs.Role, ttl time.Duration, uses int) (string, error) {
 	t, err := i.createToken(volume, role, ttl, uses, uses > 1 || role == lcfs.RoleMachine)
 	if err != nil {
@@ -44,9 +42,6 @@ func (i *Issuer) createToken(volume lcfs.VolumeNumber, role lcfs.Role, ttl time.
 	}
 	if err := pki.CheckTokenLimits(ttl, uses); err != nil {
 		return nil, err
-	}
-	if shared && (!i.Term.ClusterReaches(state.WithSnapshots) || i.hasOlderMaster()) {
-		return nil, lcfs.Errorf(op, lcfs.VersionMismatch, "a master runs lcfs 0.2 or older, or does not answer")
 	}
 	t := pki.Token{Role: role, Masters: i.Term.Masters(), CAFingerprint: i.Term.Secrets().CA.Fingerprint(),
 		CID: i.Term.CID, Secret: pki.NewTokenSecret(), Expiry: time.Now().Add(ttl)}
@@ -80,25 +75,6 @@ func (i *Issuer) createToken(volume lcfs.VolumeNumber, role lcfs.Role, ttl time.
 		return nil, err
 	}
 	return &t, nil
-}
-
-// hasOlderMaster reports whether a master answers that it does not know shared tokens. A master
-// that is away does not count: the operator may need the token to replace it.
-func (i *Issuer) hasOlderMaster() bool {
-	var older atomic.Bool
-	var asked sync.WaitGroup
-	for _, s := range i.Self.Servers() {
-		if s.Role != lcfs.RoleMaster || s.ID == i.Self.ID || s.State == state.ServerLeft {
-			continue
-		}
-		asked.Go(func() {
-			if r, err := i.Self.Ask(i.Term.Context(), s.ID); err == nil && !r.SharedTokens {
-				older.Store(true)
-			}
-		})
-	}
-	asked.Wait()
-	return older.Load()
 }
 
 // ListTokens returns the tokens that can still admit a machine, in the order in which they expire.
@@ -248,7 +224,7 @@ type admission struct {
 // in no role.
 func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, error) {
 	const op = "enrol"
-	if len(seatSecret) == 0 || string(seatSecret) == string(make([]byte, 16)) { // an older release sends none
+	if len(seatSecret) == 0 || string(seatSecret) == string(make([]byte, 16)) { // the machine repeats no request
 		fresh := pki.NewTokenSecret()
 		seatSecret = fresh[:]
 	}

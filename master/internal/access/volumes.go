@@ -4,7 +4,6 @@ import (
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/wire"
 )
 
 // nameVolume returns the name of a volume. The first one has none.
@@ -52,30 +51,6 @@ func (g *Gate) checkVolume(client string) error {
 	}
 	return lcfs.Errorf(op, lcfs.Unauthenticated, "the volume is destroyed, or the masters have gone back to before it").
 		WithRemedy("ask the cluster's operator")
-}
-
-// refuseOlderClient keeps a further volume's token from a program that would use it up, and store
-// the certificate in the place of the first volume's. Kind VersionMismatch.
-func (a *admission) refuseOlderClient(r *wire.EnrolRequest) error {
-	if a.volumeName == "" || r.Volumes {
-		return nil
-	}
-	return lcfs.Errorf("enrol", lcfs.VersionMismatch,
-		"the token is for a further volume, and this lcfs is too old for that").
-		WithRemedy("upgrade lcfs on this machine; the token is still valid")
-}
-
-// RefuseOlderMaster refuses a master that could not read the state, as it knows only one volume.
-// Kind VersionMismatch.
-func (i *Issuer) RefuseOlderMaster(r *wire.EnrolRequest) (err error) {
-	i.Term.View(func(v *state.View) {
-		if lcfs.Role(r.Role) == lcfs.RoleMaster && !r.Volumes && v.HasHadVolumes() {
-			err = lcfs.Errorf("enrol", lcfs.VersionMismatch,
-				"the cluster uses several volumes, and the new master's lcfs is too old for that").
-				WithRemedy("upgrade lcfs there, then try again")
-		}
-	})
-	return err
 }
 
 // DestroyVolume marks a further volume as destroyed. The options of its tokens and seats go first,

@@ -39,10 +39,6 @@ func (l *Leader) recordDestination(q *wire.RecordOffsiteRequest, now time.Time) 
 	if q.Address == "" || len(q.Address) > status.MaxOffsiteAddress || q.Every < 0 || len(q.Keep) > maxRule {
 		return nil, lcfs.Errorf(opRecord, lcfs.Invalid, "the address or the schedule is not valid")
 	}
-	if !l.Term.ClusterReaches(state.WithSnapshots) {
-		return nil, lcfs.Errorf(opRecord, lcfs.VersionMismatch, "%s runs an lcfs older than 0.2, or does not answer",
-			l.Term.OlderMaster())
-	}
 	var all []status.Offsite
 	var old report.DestinationRecord
 	var known bool

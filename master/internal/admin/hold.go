@@ -20,10 +20,6 @@ const (
 // BeginBackup has the masters hold the chunks of a backup that a master is about to write.
 func (s *Service) BeginBackup(ctx context.Context, r *wire.BeginBackupRequest) (*wire.BeginBackupReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.BeginBackup, r, func(l *Leader) (*wire.BeginBackupReply, error) {
-		if !l.Term.ClusterReaches(state.WithBackupHolds) {
-			return nil, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "%s runs lcfs 0.3 or older, or does not answer",
-				l.Term.OlderMaster())
-		}
 		result, err := l.Term.Propose(&state.BeginBackup{Master: lcfs.ServerID(state.CleanText(r.Master)),
 			Automatic: r.Automatic})
 		if err != nil {
@@ -37,9 +33,6 @@ func (s *Service) BeginBackup(ctx context.Context, r *wire.BeginBackupRequest) (
 // then let go of those of the earlier backup.
 func (s *Service) EndBackup(ctx context.Context, r *wire.EndBackupRequest) (*wire.EndBackupReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.EndBackup, r, func(l *Leader) (*wire.EndBackupReply, error) {
-		if !l.Term.ClusterAtLeast(state.WithBackupHolds) {
-			return nil, lcfs.Errorf("end backup", lcfs.NotFound, "no backup has begun")
-		}
 		_, err := l.Term.Propose(&state.EndBackup{Number: r.Number, Saved: r.Saved})
 		l.Replicas.BackupsChanged()
 		return &wire.EndBackupReply{}, err
@@ -58,9 +51,7 @@ func (s *Service) beginHold(ctx context.Context, automatic bool) (number uint64,
 		number = r.GetNumber()
 		return wire.FromStatus(err)
 	}, lcfs.Busy) // a new cluster builds its indexes
-	if lcfs.KindOf(err) == lcfs.VersionMismatch { // an older leader lacks the call
-		return 0, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "a master runs lcfs 0.3 or older")
-	} else if err != nil {
+	if err != nil {
 		return 0, err
 	}
 	if err := s.awaitApplied(ctx, number); err != nil {
@@ -96,10 +87,10 @@ func (s *Service) endHold(ctx context.Context, number uint64, saved bool) error 
 }
 
 // SaveAutomatic writes an automatic backup through store; see backups.Writer. Without a leader it
-// writes none, as the state may be old. Beside older masters the backup has no hold.
+// writes none, as the state may be old.
 func (s *Service) SaveAutomatic(ctx context.Context, store func(write func(io.Writer) error) error) error {
 	number, err := s.beginHold(ctx, true)
-	if err != nil && lcfs.KindOf(err) != lcfs.VersionMismatch {
+	if err != nil {
 		return err
 	}
 	err = store(func(w io.Writer) error { return WriteBackup(s.Self, w) })

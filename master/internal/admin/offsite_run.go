@@ -136,10 +136,6 @@ func (s *Service) holdPatiently(ctx context.Context, q *wire.HoldOffsiteRequest,
 // HoldOffsite proposes a state.HoldOffsite.
 func (s *Service) HoldOffsite(ctx context.Context, q *wire.HoldOffsiteRequest) (*wire.HoldOffsiteReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.HoldOffsite, q, func(l *Leader) (*wire.HoldOffsiteReply, error) {
-		if !l.Term.ClusterReaches(state.WithOffsite) {
-			return nil, lcfs.Errorf(opOffsite, lcfs.VersionMismatch, "%s runs an older lcfs, or does not answer",
-				l.Term.OlderMaster()).WithRemedy("upgrade all masters")
-		}
 		if q.Flush {
 			l.Snapshots.Flush(ctx, state.AllVolumes) // a silent mount must not prevent the copy
 			l.closeOpenChunks()

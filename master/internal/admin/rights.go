@@ -16,7 +16,6 @@ import (
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
 
@@ -64,18 +63,14 @@ func (s *Service) confineToCaller(ctx context.Context, asked *uint32) *uint32 {
 	return asked
 }
 
-// identifyTaker returns who asks for a snapshot, and notes that in the request for the leader. A
-// master of 0.4 forwards without a note, and names a volume for each client.
+// identifyTaker returns who asks for a snapshot, and notes that in the request for the leader.
 func (s *Service) identifyTaker(ctx context.Context, r *wire.TakeSnapshotRequest) snapshots.Taker {
 	if role, id, _ := wire.Peer(ctx); s.Local {
 		r.Client = new("")
 	} else if role != lcfs.RoleMaster {
 		r.Client = &id
 	}
-	if r.Client == nil {
-		return snapshots.Taker{IsOperator: r.Volume == nil}
-	}
-	return snapshots.Taker{IsOperator: *r.Client == "", Client: state.CleanText(*r.Client)}
+	return snapshots.Taker{IsOperator: r.GetClient() == "", Client: state.CleanText(r.GetClient())}
 }
 
 // InterceptCall is a gRPC interceptor that checks the caller's right to make a call of the Admin
@@ -132,19 +127,14 @@ func refuseShutOutMachine(v *state.View, server lcfs.ServerID) error {
 }
 
 // checkMayTakeSnapshot says whether a member may take a snapshot. The masters never drop such a
-// snapshot, so it can fill the disks. A client must have shown a key, unless it could be a mount of
-// 0.1 in an open first volume. A chunkserver's certificate never counts. Kinds: AccessDenied,
-// NotFound.
+// snapshot, so it can fill the disks. A client must have shown a key. A chunkserver's certificate
+// never counts. Kinds: AccessDenied, NotFound.
 func checkMayTakeSnapshot(v *state.View, role lcfs.Role, id string) error {
 	const op = "take a snapshot"
-	volume := lcfs.VolumeOfClient(id)
-	row, formatted := v.In(volume).Keyring()
-	if !formatted {
+	if _, formatted := v.In(lcfs.VolumeOfClient(id)).Keyring(); !formatted {
 		return lcfs.Errorf(op, lcfs.NotFound, "there is no volume yet").WithRemedy("the first mount makes it")
 	}
-	k, err := keys.ParseKeyring(row.Data)
-	needsKey := err != nil || k.Closed() || volume != lcfs.FirstVolume || strings.HasPrefix(id, pki.MachinePrefix)
-	if role != lcfs.RoleClient || needsKey && !access.HasShownKey(v, id) {
+	if role != lcfs.RoleClient || !access.HasShownKey(v, id) {
 		return lcfs.Errorf(op, lcfs.AccessDenied,
 			"this machine has not shown a key of the volume").WithRemedy(remedyForTakers)
 	}

@@ -15,10 +15,6 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// versionOfRelease has the cluster version that stands for each clustersetting.Setting.Since.
-var versionOfRelease = map[string]state.ClusterVersion{"0.2": state.WithSnapshots, "0.3": state.WithShards,
-	"0.4": state.WithEdits}
-
 // Settings returns all settings of the cluster by name.
 func (l *Leader) Settings() (values map[string]string) {
 	l.Term.View(func(v *state.View) { values = ReadSettings(v) })
@@ -51,8 +47,8 @@ func ReadSettings(v *state.View) map[string]string {
 	return values
 }
 
-// ChangeSettings checks the given settings and then changes them. Kinds: Invalid; VersionMismatch
-// if a master does not know a setting; NoSpace if shards would become replicas that do not fit.
+// ChangeSettings checks the given settings and then changes them. Kinds: Invalid; NoSpace if
+// shards would become replicas that do not fit.
 func (l *Leader) ChangeSettings(values map[string]string) error {
 	l.Term.ReadCluster()
 	old := l.Term.Cluster().Settings
@@ -117,7 +113,7 @@ func (l *Leader) parseSetting(next *settingsChange, key, text string) error {
 	case clustersetting.Compress:
 		if value != l.Settings()[key] {
 			return lcfs.Errorf(opSet, lcfs.NotPermitted, "no master can change the rule for compression").
-				WithRemedy("run lcfs 0.5 or later on the machine that made the volume, while it is mounted")
+				WithRemedy("run this on the machine that made the volume, while it is mounted")
 		}
 	default:
 		next.options[key] = value
@@ -125,24 +121,8 @@ func (l *Leader) parseSetting(next *settingsChange, key, text string) error {
 	return nil
 }
 
-// findRelease returns the release that all masters need for the options of a change.
-func (c *settingsChange) findRelease() string {
-	release := "0.2" // the first with options
-	for name, value := range c.options {
-		if s := clustersetting.Find(name); value != s.DefaultValue() &&
-			versionOfRelease[s.Since] > versionOfRelease[release] {
-			release = s.Since
-		}
-	}
-	return release
-}
-
-// checkChange refuses a change that the masters or the disks do not allow.
+// checkChange refuses a change that the disks do not allow.
 func (l *Leader) checkChange(next *settingsChange) error {
-	if release := next.findRelease(); len(next.options) > 0 && !l.Term.ClusterReaches(versionOfRelease[release]) {
-		return lcfs.Errorf(opSet, lcfs.VersionMismatch, "%s runs an lcfs older than %s, or does not answer",
-			l.Term.OlderMaster(), release)
-	}
 	// A code stands for one value of replicas: with another value, shards become replicas first.
 	coding := clustersetting.Coding.Name
 	uncodes := next.options[coding] == "off" || next.settings.Replicas != l.Term.Cluster().Settings.Replicas

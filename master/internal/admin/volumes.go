@@ -40,7 +40,6 @@ func (s *Service) CreateVolume(ctx context.Context, r *wire.CreateVolumeRequest)
 }
 
 func (l *Leader) createVolume(r *wire.CreateVolumeRequest) (lcfs.VolumeNumber, error) {
-	const op = "create the volume"
 	name, err := lcfs.ParseVolumeName(r.Name)
 	if err != nil {
 		return 0, err
@@ -48,10 +47,6 @@ func (l *Leader) createVolume(r *wire.CreateVolumeRequest) (lcfs.VolumeNumber, e
 	change, err := projects.DecodeChange(r.Rules)
 	if err != nil {
 		return 0, err
-	}
-	if !l.Term.ClusterReaches(state.WithVolumes) {
-		return 0, lcfs.Errorf(op, lcfs.VersionMismatch, "%s runs an older lcfs, or does not answer",
-			l.Term.OlderMaster()).WithRemedy("upgrade and start all masters, then try again")
 	}
 	create := &state.CreateVolume{Name: name, Project: lcfs.NewProjectID(), Quota: change.Quota, Rules: change.Rules}
 	for began := time.Now(); ; {
@@ -120,11 +115,6 @@ func (l *Leader) suspendVolume(n lcfs.VolumeNumber, resume bool) (unflushed []st
 	const op = "suspend the volume"
 	if n == lcfs.FirstVolume {
 		return nil, lcfs.Errorf(op, lcfs.Invalid, "only a further volume can be suspended")
-	}
-	if !resume && !l.Term.ClusterReaches(state.WithTouches) {
-		return nil, lcfs.Errorf(op, lcfs.VersionMismatch,
-			"%s runs lcfs 0.4, or does not answer: it could lead, and would serve the volume", l.Term.OlderMaster()).
-			WithRemedy("upgrade and start all masters, or shut the volume's machines out with 'lcfs server remove'")
 	}
 	all := l.Mounts.Of(n)
 	switch {

@@ -67,7 +67,7 @@ func (w *Writer) Run(ctx context.Context) {
 // schedule has the facts of the state that decide when a backup is due.
 type schedule struct {
 	every, hold time.Duration
-	unheld      bool // the masters could hold chunks for a backup of this master, and hold none
+	unheld      bool // the masters hold no chunks for a backup of this master
 }
 
 func (w *Writer) readSchedule() (s schedule) {
@@ -77,7 +77,7 @@ func (w *Writer) readSchedule() (s schedule) {
 		}
 		s.every = v.TimeSetting(clustersetting.BackupEvery)
 		s.hold = v.TimeSetting(clustersetting.BackupHold)
-		s.unheld = v.ClusterVersion() >= state.WithBackupHolds && !slices.ContainsFunc(v.Backups(),
+		s.unheld = !slices.ContainsFunc(v.Backups(),
 			func(b state.Backup) bool { return b.Automatic && b.Master == w.Self.ID && b.Saved && !b.Lapsed })
 	})
 	return s

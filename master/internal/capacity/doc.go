@@ -35,12 +35,9 @@
 //     learns the other disks and the snapshots' rows within seconds.
 //   - A voter that has been silent for a minute does not count: no deletion could change its last
 //     answer. An answer that comes twice or late is only a measurement.
-//   - A follower of 0.4 reports only its free bytes. Its files count as large as the leader's. A
-//     leader of 0.4 refuses nothing until its disk is full.
-//   - The leader refuses, so old and lying mounts are held, too. They get the error of a full disk.
+//   - The leader refuses, so lying mounts are held, too. They get the error of a full disk.
 //     Some time before, the results and the answers to keep-alives say that room is scarce, and a
-//     mount then confirms no change ahead of the masters. A mount of 0.4 ignores that, and undoes
-//     its refused batches.
+//     mount then confirms no change ahead of the masters.
 //   - A disk that seems smaller for one measurement, as while a file is removed, refuses nothing.
 //
 // # In figures

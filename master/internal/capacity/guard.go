@@ -126,9 +126,6 @@ func (g *Guard) measureDisks() {
 		}
 		voters++
 		if a, answered := g.answers[m.ID]; answered && m.ID != g.self.ID && time.Since(a.at) <= answerLife {
-			if a.Own == 0 { // an older master
-				a.Own, a.StateFile = own.Own, own.StateFile
-			}
 			add(describeDisk(m.ID, a.DiskUse, segment))
 		}
 	}

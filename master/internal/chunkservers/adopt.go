@@ -3,7 +3,6 @@ package chunkservers
 import (
 	"maps"
 	"slices"
-	"sync"
 
 	"lcfs/master/internal/state"
 	"lcfs/pkg/erasure"
@@ -18,13 +17,12 @@ const adoptAtOnce = 256 // most adoptions on their way into the log, for one ser
 // stream ends.
 func (c *Stream) adoptReplicas(d *differences) bool {
 	adopted, strays := map[lcfs.ChunkID]bool{}, map[lcfs.ChunkID]heldReplica{}
-	supported := sync.OnceValue(c.all.canAdoptReplicas) // once, as it may wait for other masters
 	for _, found := range []map[lcfs.ChunkID]heldReplica{d.other, d.unknown} {
 		for ids := range slices.Chunk(slices.Sorted(maps.Keys(found)), adoptAtOnce) {
 			waits := make([]func() error, len(ids))
 			for n, id := range ids {
 				k := c.all.readChunk(id)
-				waits[n] = c.adoptReplica(&k, found[id], supported)
+				waits[n] = c.adoptReplica(&k, found[id])
 			}
 			for n, id := range ids {
 				if h := found[id]; waits[n] != nil && waits[n]() == nil {
@@ -56,19 +54,15 @@ func (c *Stream) adoptReplicas(d *differences) bool {
 }
 
 // adoptReplica submits the command that records h as the server's GOOD replica of a chunk. It
-// returns nil if the state would refuse that command, or a master does not support it.
-func (c *Stream) adoptReplica(k *state.Chunk, h heldReplica, supported func() bool) (wait func() error) {
+// returns nil if the state would refuse that command.
+func (c *Stream) adoptReplica(k *state.Chunk, h heldReplica) (wait func() error) {
 	cmd := &state.AdoptReplica{Chunk: k.ID, Server: c.id, Epoch: h.epoch, Shard: h.shard}
 	if h.origin != nil {
 		cmd.Code = h.origin.code
 	}
 	if k.State != state.ChunkClosed || !h.hasCommittedBytes(k) || h.shard != erasure.Whole && h.origin == nil ||
-		!cmd.Follows(k, c.all.term.Cluster().Incarnation) || !supported() {
+		!cmd.Follows(k, c.all.term.Cluster().Incarnation) {
 		return nil
 	}
 	return c.all.term.Submit(cmd)
 }
-
-// canAdoptReplicas reports whether all masters know AdoptReplica. A backup may be older than that
-// command.
-func (all *Servers) canAdoptReplicas() bool { return all.term.ClusterReaches(state.WithShards) }

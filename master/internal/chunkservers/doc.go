@@ -35,8 +35,8 @@
 // not answer gets no orders and delays no other server. A server could lie in its sums, but equally
 // about single replicas; where it matters, the server must prove its replica (prove.go).
 //
-// An older server that knows no ranges sends all its replicas unasked. Newer servers do the same
-// while the state still computes its sums after an update (Attached.ranges).
+// A server sends all its replicas unasked while the state still computes its sums, as in a new
+// cluster (Attached.ranges).
 //
 // # Replicas that the log lacks
 //

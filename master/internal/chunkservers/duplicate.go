@@ -19,26 +19,17 @@ const (
 	returnWithin = 7 * time.Second
 	// A refused duplicate takes over after this silence of the original, so not during a restart.
 	restartWithin = 10 * time.Second
-	// A duplicate tries again within 5 s, or within 30 s if it is of an older release.
-	duplicateLife, olderDuplicateLife = 15 * time.Second, 40 * time.Second
+	duplicateLife = 15 * time.Second // a duplicate tries again within 5 s
 )
 
 // process identifies one run of a chunkserver. A copy of the server's directory has the same name
 // and certificate, and may have the same number of starts and advertise the same address.
 type process struct {
-	number     uint64 // random; 0 for an older release
-	boot       uint64
+	number     uint64 // random
 	addr, host string
 }
 
-// isSameOrSuccessorOf reports whether p is certainly old itself, or its successor. Without numbers,
-// only the address tells processes apart.
-func (p process) isSameOrSuccessorOf(old process) bool {
-	if p.number == 0 || old.number == 0 {
-		return p.addr == old.addr && p.boot >= old.boot
-	}
-	return p.number == old.number
-}
+func (p process) is(other process) bool { return p.number == other.number }
 
 // refusedProcess records the last process that had to give way to the running server.
 type refusedProcess struct {
@@ -67,15 +58,15 @@ func (c *Stream) admitProcess(ctx context.Context, known string) (done func(), e
 	for pinged := false; ; {
 		all.mu.Lock()
 		s := all.ensureRecord(c.id)
-		if old := s.stream; old != nil && !c.process.isSameOrSuccessorOf(old.process) &&
+		if old := s.stream; old != nil && !c.process.is(old.process) &&
 			s.heard.Sub(came) > inFlightFor {
 			all.mu.Unlock()
 			return nil, c.refuseAsDuplicate(ctx, old.process)
 		}
-		returning := s.stream != nil && c.process.isSameOrSuccessorOf(s.stream.process)
+		returning := s.stream != nil && c.process.is(s.stream.process)
 		vacant := returning || c.isVacant(s)
 		if vacant && (returning || !answers || all.term.RunningClock().Sub(came) > returnWithin) && !s.attaching {
-			if s.attaching = true; c.process.isSameOrSuccessorOf(s.refused.process) {
+			if s.attaching = true; c.process.is(s.refused.process) {
 				s.refused = refusedProcess{}
 			}
 			all.mu.Unlock()
@@ -106,7 +97,7 @@ func (c *Stream) admitProcess(ctx context.Context, known string) (done func(), e
 // isVacant reports whether the process that served last has been away long enough for c to take its
 // place. Servers.mu is held.
 func (c *Stream) isVacant(s *server) bool {
-	if c.all.refusedDuplicate(s) != nil && c.process.isSameOrSuccessorOf(s.refused.process) {
+	if c.all.refusedDuplicate(s) != nil && c.process.is(s.refused.process) {
 		return c.all.silenceOf(s) >= restartWithin
 	}
 	return s.stream == nil || c.all.silenceOf(s) >= suspectAfter
@@ -117,9 +108,6 @@ func (c *Stream) isVacant(s *server) bool {
 func (c *Stream) refuseAsDuplicate(ctx context.Context, serving process) error {
 	r := refusedProcess{c.process, status.Duplicate{Addr: state.CleanText(c.process.addr), Host: c.process.host},
 		c.all.term.RunningClock().Add(duplicateLife)}
-	if c.process.number == 0 {
-		r.until = c.all.term.RunningClock().Add(olderDuplicateLife)
-	}
 	if _, port, _ := net.SplitHostPort(serving.addr); serving.addr == c.process.addr { // --advertise was copied, too
 		if from, err := fillInPeerHost(ctx, ":"+port); err == nil {
 			r.shown.Addr = state.CleanText(from)

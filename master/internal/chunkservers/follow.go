@@ -33,10 +33,9 @@ const (
 )
 
 type follower struct {
-	all   *Servers
-	of    pki.Ticket // the session and role in the follower's tickets
-	whole bool       // an older follower that accepts only whole lists
-	send  func(*wire.Servers)
+	all  *Servers
+	of   pki.Ticket // the session and role in the follower's tickets
+	send func(*wire.Servers)
 
 	// telling is held during an update, so that send queues the updates in order.
 	telling sync.Mutex
@@ -45,8 +44,7 @@ type follower struct {
 }
 
 // Follow sends a session the list of chunkservers and its changes, until stop is called. has names
-// the list and ticket that the session already has; it is nil if the mount accepts only whole
-// lists. send must not block.
+// the list and ticket that the session already has. send must not block.
 func (all *Servers) Follow(sid lcfs.SessionID, has *wire.KnownServers, send func(*wire.Servers)) (stop func()) {
 	return all.addFollower(pki.Ticket{Session: sid, Role: lcfs.RoleClient}, has, send)
 }
@@ -59,7 +57,7 @@ func (all *Servers) followAsServer(id lcfs.ServerID, has *wire.KnownServers, sen
 }
 
 func (all *Servers) addFollower(of pki.Ticket, has *wire.KnownServers, send func(*wire.Servers)) (stop func()) {
-	f := &follower{all: all, of: of, whole: has == nil, send: send}
+	f := &follower{all: all, of: of, send: send}
 	if len(has.GetTicket()) == len(f.ticket) {
 		f.ticket = pki.Common(has.Ticket)
 	}
@@ -97,10 +95,6 @@ func (f *follower) sendChanges(first bool) (told bool) {
 	}
 	ticket, secrets, change := f.ticket, f.all.term.Secrets(), now.changeSince(f.has)
 	f.has = now
-	if f.whole {
-		f.send(now.fullListMessage(&ticket, secrets))
-		return true
-	}
 	places := change.servers
 	if due {
 		places = now.changeSince(nil).servers

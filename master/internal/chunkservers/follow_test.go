@@ -347,11 +347,7 @@ func (w *world) lead() {
 }
 
 func (w *world) connect(i int) {
-	has := w.mounts[i].has
-	if i == 0 { // as one of an older release
-		has = nil
-	}
-	w.stops[i] = w.all.Follow(w.mounts[i].sid, has, w.mounts[i].tell)
+	w.stops[i] = w.all.Follow(w.mounts[i].sid, w.mounts[i].has, w.mounts[i].tell)
 }
 
 func (w *world) happen(r *rand.Rand) {

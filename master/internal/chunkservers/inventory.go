@@ -20,8 +20,8 @@ const (
 )
 
 // inventory receives a chunkserver's account of its replicas. The server sends sums over ranges of
-// chunk ids, and the leader asks for the replicas of the ranges that differ from the state. An
-// older server sends all its replicas unasked.
+// chunk ids, and the leader asks for the replicas of the ranges that differ from the state. Until
+// the state has its sums, a server sends all its replicas unasked.
 type inventory struct {
 	c       *Stream
 	view    func(f func(expectedReplicas))
@@ -139,7 +139,7 @@ func (i *inventory) addRanges(page *wire.HeldRanges) error {
 	return nil
 }
 
-// compareAll compares all replicas of an older server. It returns nil if the stream has ended.
+// compareAll compares all replicas of a server. It returns nil if the stream has ended.
 func (i *inventory) compareAll(found map[lcfs.ChunkID]heldReplica) *differences {
 	d := newDifferences()
 	if !i.runThrottled(func() { i.findDifferences(found, nil, d) }) {

@@ -123,8 +123,7 @@ func (l *serverList) keysForHour(hour int64, of *secrets.Secrets) []pki.ServerKe
 	return l.keys[hour]
 }
 
-// fullListMessage returns the whole list, with a ticket for each server, for followers that accept
-// no changes.
+// fullListMessage returns the whole list, with a ticket for each server.
 func (l *serverList) fullListMessage(ticket *pki.Common, of *secrets.Secrets) *wire.Servers {
 	made, suspects := l.ticketSecrets(ticket, l.changeSince(nil).servers, of), l.suspects
 	out := &wire.Servers{}

@@ -100,10 +100,7 @@ func (c *Stream) FailedDisks() int {
 
 // FailedDisks counts the disks in a usage report that have failed permanently.
 func FailedDisks(u *wire.Usage) (n int) {
-	if u.GetDisks() == 0 { // an older server reports only the number of its sick disks
-		return int(u.GetFailedDisks())
-	}
-	for _, d := range u.Sick {
+	for _, d := range u.GetSick() {
 		if d.Failed {
 			n++
 		}

@@ -108,9 +108,7 @@ func (all *Servers) watchPorts() {
 		}
 		dataAddrs, gossipAddrs := map[lcfs.ServerID]string{}, map[lcfs.ServerID]string{}
 		for _, c := range all.connectedStreams() {
-			if c.process.number != 0 { // the leader leaves older releases to their peers and mounts
-				dataAddrs[c.id], gossipAddrs[c.id] = c.process.addr, c.gossip
-			}
+			dataAddrs[c.id], gossipAddrs[c.id] = c.process.addr, c.gossip
 		}
 		data.SetAddrs(dataAddrs)
 		data.Probe(reach.ShortestRound)

@@ -69,7 +69,6 @@ type Info struct {
 	Silent    string // the reason that the last probe gave for the server's silence
 	Listens   bool   // the last probe could connect
 	Version   string // of lcfs, as of its last stream in this term
-	Shards    bool   // the server stores and decodes shards, as of its last stream in this term
 	Usage     *wire.Usage
 	FirstNew  lcfs.ChunkID // state.View.NextChunk when the server last attached
 	Written   int64        // state.View.BytesWritten when Usage arrived

@@ -142,7 +142,7 @@ func (all *Servers) gatherStrays(k *state.Chunk, o shardOrigin) (from *state.Chu
 
 // recordGrownStray makes the row name a whole replica on the server, whose stray has grown.
 func (c *Stream) recordGrownStray(k *state.Chunk, h heldReplica) {
-	if wait := c.adoptReplica(k, h, c.all.canAdoptReplicas); wait != nil && wait() == nil {
+	if wait := c.adoptReplica(k, h); wait != nil && wait() == nil {
 		c.all.repair.CheckSoon(k.ID)
 		return
 	}

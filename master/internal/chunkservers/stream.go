@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"lcfs/internal/status"
-	"lcfs/internal/version"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 )
 
@@ -128,7 +128,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	isNews := want != row || s.Suspect
 	s.stream, s.heard, s.Attached, s.hint, s.Suspect = c, all.term.RunningClock(), true, false, false
 	s.refusal = refusal{}
-	s.Shards, s.FirstNew, s.Version = a.Shards, firstNew, version.OfPeer(a.Build)
+	s.FirstNew, s.Version = firstNew, version.OfPeer(a.Build)
 	if a.Usage != nil {
 		s.Usage, s.Written = a.Usage, written
 	}
@@ -160,7 +160,7 @@ func (c *Stream) readRow() (row state.Server, err error) {
 
 // identifyProcess sets the stream's process and addresses.
 func (c *Stream) identifyProcess(ctx context.Context, a *wire.Attach) (err error) {
-	c.process = process{number: a.Process, boot: a.Boot, host: status.CleanHost(a.Host)}
+	c.process = process{number: a.Process, host: status.CleanHost(a.Host)}
 	if c.process.addr, err = fillInPeerHost(ctx, a.Addr); err == nil && a.Gossip != "" {
 		c.gossip, err = fillInPeerHost(ctx, a.Gossip)
 	}

@@ -9,7 +9,7 @@ import (
 
 const (
 	lookEvery  = 2 * time.Second
-	againAfter = 20 * time.Second // after a failed command, or if a master is older
+	againAfter = 20 * time.Second // after a failed command
 	replayed   = 1000             // events that a new leader reads
 	idleEvery  = 5 * time.Minute  // at most between two samples; idle disks should rest
 )
@@ -53,19 +53,11 @@ func (r *Recorder) Start() {
 				return
 			case <-tick.C:
 			}
-			if now := time.Now(); now.After(r.later) && r.clusterSupportsEvents(now) {
+			if now := time.Now(); now.After(r.later) {
 				r.recordChanges(now)
 			}
 		}
 	})
-}
-
-// clusterSupportsEvents reports whether the cluster version has events.
-func (r *Recorder) clusterSupportsEvents(now time.Time) (yes bool) {
-	if yes = r.Term.ClusterAtLeast(state.WithSnapshots); !yes {
-		r.later = now.Add(againAfter)
-	}
-	return yes
 }
 
 // recordChanges records the changes since the last round. If a command fails, a later round finds

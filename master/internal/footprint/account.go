@@ -53,8 +53,8 @@ type account struct {
 	exempt atomic.Bool
 }
 
-// Conn is a connection that is charged to its certificate's account until it is closed. Charge,
-// Release and Exempt do nothing on a nil Conn, which stands for a peer in this process.
+// Conn is a connection that is charged to its certificate's account until it is closed. Exempt
+// does nothing on a nil Conn, which stands for a peer in this process.
 type Conn struct {
 	net.Conn
 	table   *Table
@@ -73,7 +73,7 @@ type memoryUse struct {
 	calls  int
 	unread int // bytes that were received, and that no handler has taken
 	unsent int // bytes of answers that were given to gRPC, and not written
-	held   int // see Charge
+	held   int // in the messages that handlers work on
 }
 
 // Open charges a connection, whose handshake is complete, to its peer. Kinds: Unauthenticated;
@@ -97,7 +97,7 @@ func (t *Table) Open(conn *tls.Conn) (*Conn, error) {
 	c := &Conn{Conn: conn, table: t, account: a, raw: conn.NetConn()}
 	a.conns[c] = struct{}{}
 	t.mu.Unlock()
-	if err := c.Charge(0); err != nil {
+	if err := c.updateUse(func(*memoryUse) {}); err != nil { // charges the connection itself
 		return nil, err
 	}
 	return c, nil
@@ -139,13 +139,6 @@ func (t *Table) EndExemptions() {
 		}
 	}
 }
-
-// Charge counts n bytes that the master keeps for the peer. Kind Limit: the account is full, and
-// the connection is closed.
-func (c *Conn) Charge(n int) error { return c.updateUse(func(u *memoryUse) { u.held += n }) }
-
-// Release undoes a Charge.
-func (c *Conn) Release(n int) { _ = c.Charge(-n) } // fails only on a closed connection
 
 // Exempt lifts the limit of a peer that has shown a key of the volume.
 func (c *Conn) Exempt() {

@@ -3,8 +3,8 @@
 // All connections of a certificate share one account of Limit bytes (account.go). It pays for the
 // connections and their calls, for the messages that gRPC has received and not handed over, for
 // the message that a handler works on, and for the answers that gRPC has not sent (grpc.go).
-// Package mounts charges the queues of a session to it. A connection whose charge exceeds the limit
-// is closed. Nothing waits for room: a peer that never finishes a message would stall the others.
+// A connection whose charge exceeds the limit is closed. Nothing waits for room: a peer that never
+// finishes a message would stall the others.
 //
 // gRPC does not tell how much it holds, so a Conn counts the bytes that pass it, and errs on the
 // high side. An answer counts until its bytes are written (frames.go), or, if its call was

@@ -24,7 +24,6 @@
 //     first. The book has no master for which two processes answer.
 //   - The search ignores a master that has left, and one of another incarnation, which may be the
 //     trial of a backup.
-//   - Masters up to 0.5 pass no hints on, but answer the calls.
 //
 // The functions that ask several masters start a goroutine for each, and wait for them (call.go).
 // Locks are held for map operations only.

@@ -105,7 +105,7 @@ func (m *Master) AskForOriginal(ctx context.Context, q *wire.FindOriginalRequest
 	return nil
 }
 
-// askForOriginal returns nil if the master does not answer, or is of an older release.
+// askForOriginal returns nil if the master does not answer.
 func (m *Master) askForOriginal(ctx context.Context, addr string, q *wire.FindOriginalRequest,
 	timeout time.Duration) *wire.FindOriginalReply {
 	r, _, _ := callAdmin(ctx, m, addr, timeout, wire.AdminClient.FindOriginal, q)

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -12,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/internal/status"
-	"lcfs/internal/version"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 )
 
@@ -24,6 +25,8 @@ const (
 	// AskTimeout is the time that another master has to answer Ask.
 	AskTimeout   = 5 * time.Second
 	probeTimeout = 500 * time.Millisecond // for a connection and its handshake
+	// Masters that start together wait this long for one another's version, as none serves yet.
+	versionTimeout = 2 * time.Second
 )
 
 // ProbeMasters describes all masters among rows. It connects to each other master to see whether
@@ -177,6 +180,21 @@ func (m *Master) AskVersions(ctx context.Context, probed []status.Master) []stat
 		}
 		return s
 	})
+}
+
+// CheckVersions refuses the other masters that answer with too old a version. Kind VersionMismatch.
+func (m *Master) CheckVersions(ctx context.Context) error {
+	const op = "start master"
+	return cmp.Or(callAll(m.OtherMasters(), func(addr string) error {
+		r, id, err := callAdmin(ctx, m, addr, versionTimeout, wire.AdminClient.Understands, &wire.UnderstandsRequest{})
+		switch {
+		case lcfs.KindOf(wire.FromStatus(err)) == lcfs.VersionMismatch: // the first release lacks the call
+			return version.Check(op, "the master at "+addr, "")
+		case err != nil:
+			return nil
+		}
+		return version.Check(op, string(id), r.Build)
+	})...)
 }
 
 // Answer returns this master's reply to Ask.

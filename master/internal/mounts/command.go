@@ -91,10 +91,6 @@ func (q *commandPipeline) propose(id uint64, c *wire.Command, handed bool) (rest
 }
 
 func (q *commandPipeline) submit(p *proposal) {
-	if q.t.isUnsupportedReservation(p.command) {
-		p.wait = func() (any, error) { return &state.Result{Kind: lcfs.NotFound}, nil }
-		return
-	}
 	entry, err := q.buildLogEntry(p)
 	if err == nil && q.lost.Load() {
 		err = lcfs.Errorf("propose", lcfs.Unknown, "the lead was lost while an earlier command was under way")
@@ -135,7 +131,7 @@ func (q *commandPipeline) buildLogEntry(p *proposal) ([]byte, error) {
 	var err error
 	switch b := c.Body.(type) {
 	case *wire.Command_Commit:
-		m.Body = q.buildCommit(c)
+		m.Body = &state.Commit{Rows: c.GetCommit(), After: c.After, FirstWrite: c.FirstWrite}
 		if p.commit, err = q.checkCommit(b.Commit); err == nil {
 			err = q.checkBorderCrossing(c.Seq, p.commit)
 		}
@@ -162,7 +158,7 @@ func (q *commandPipeline) buildLogEntry(p *proposal) ([]byte, error) {
 		m.Body = &state.DeleteProject{ID: lcfs.ProjectID(b.DeleteProject.Project)}
 		err = q.t.checkMayManageProject(c.Seq, &b.DeleteProject.Project)
 	case *wire.Command_ReserveRoom:
-		m.Body = q.t.buildReserveRoom(b.ReserveRoom)
+		m.Body = buildReserveRoom(b.ReserveRoom)
 	default:
 		err = lcfs.Errorf("read command", lcfs.Unsupported, "%T is not known here", c.Body)
 	}
@@ -183,22 +179,6 @@ func (q *commandPipeline) buildLogEntry(p *proposal) ([]byte, error) {
 		q.t.all.mu.Unlock()
 	}
 	return state.Encode(time.Now().UnixNano(), m)
-}
-
-// buildCommit leaves out the fields that an older master could not read.
-func (q *commandPipeline) buildCommit(c *wire.Command) *state.Commit {
-	k := &state.Commit{Rows: c.GetCommit()}
-	if c.After != 0 || c.FirstWrite != 0 {
-		q.t.all.view(func(v *state.View) {
-			if v.ClusterVersion() >= state.WithOverdrafts {
-				k.After = c.After
-			}
-			if v.ClusterVersion() >= state.WithTouches {
-				k.FirstWrite = c.FirstWrite
-			}
-		})
-	}
-	return k
 }
 
 // contentHash tells a repeated command from a different command with the same number.

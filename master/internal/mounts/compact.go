@@ -60,8 +60,7 @@ func (all *Mounts) compact(c *wire.Compact) bool {
 }
 
 // skipSilentMountsWindows returns a request without the windows under the write leases of silent
-// mounts, and the directories of the remaining windows. A mount of an earlier release would wait
-// for such a lease as if for a program, and so end the holder's session.
+// mounts, and the directories of the remaining windows. No mount could compact those.
 func (all *Mounts) skipSilentMountsWindows(c *wire.Compact) (rest *wire.Compact, files []sessions.Opened) {
 	inos := make([]uint64, len(c.Windows))
 	for i, w := range c.Windows {

@@ -22,11 +22,11 @@
 //
 // Any mount may read its volume's edits and the names of the machines in them (edits.go). It may
 // have all mounts of the volume flush before that (flush.go); one goroutine answers those requests
-// of a stream. Another one runs until the cluster has the version for edits. A mount may also ask
-// which machines have a file open (opens.go).
+// of a stream. A mount may also ask which machines have a file open (opens.go).
 //
 // # Invariants
 //
+//   - A session needs a signature with a member key. Once the volume exists, that key needs a slot.
 //   - The commands of one mount are proposed in their order of arrival, without waiting for one
 //     another. Their results go out in the same order. commands.propose names three exceptions.
 //   - Checks that need keys or clocks happen before a command is proposed: receipts, rights, and
@@ -41,16 +41,14 @@
 //
 // # Suspended volumes
 //
-// To the mounts of a suspended volume, the cluster has no leader (volumes_suspend.go). Every
-// release waits that out without an error, and reaches no chunkserver once its cached rows are too
+// To the mounts of a suspended volume, the cluster has no leader (volumes_suspend.go). A
+// mount waits that out without an error, and reaches no chunkserver once its cached rows are too
 // old. Suspend stores an option, recalls the leases, has the mounts flush, and ends their streams.
 // The leader then holds each hello for some seconds, and refuses it. The sessions keep their locks,
 // open files and reservations, since their table is paused.
 //
 //   - The leader dies, also in the middle of Suspend. The next one reads the option before it
 //     serves a hello. Changes that were not flushed wait in their mounts.
-//   - A master of 0.4 would ignore the option. So the caller needs state.WithTouches, with which no
-//     such master runs. A leader of 0.4 does not know the request.
 //   - A hello is under way. It finds the suspension under Mounts.mu, or its stream is ended.
 //   - A request comes twice, or two cross. They run one after the other, and each says what it
 //     wants.
@@ -85,8 +83,7 @@
 // idle mounts cost almost nothing. Each MakeRoom has a goroutine for a second at most, and those
 // under one quota share a goroutine that frees orphans. One goroutine answers a stream's requests
 // about temporary snapshots. Only its own stream waits for a slow mount. The stream's queues are
-// bounded (stream_budget.go): a mount that exceeds them waits or loses the stream. A machine that
-// has shown no key has one limit for all its streams, and few sessions (stream_keyless.go).
+// bounded (stream_budget.go): a mount that exceeds them waits or loses the stream.
 //
 // Mounts.mu guards the tables of sessions, opens and locks, and the map of streams. It is held for
 // a few map operations, never while sending, reading the state or calling an interface. The lock

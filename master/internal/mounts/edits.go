@@ -2,38 +2,12 @@ package mounts
 
 import (
 	"slices"
-	"time"
 
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
-
-// raiseEvery is the pause between two attempts to raise the cluster version.
-const raiseEvery = 5 * time.Second
-
-// startEdits raises the cluster version as soon as the last master is upgraded, and names the
-// machines that have connected until then.
-func (vs *Volumes) startEdits() {
-	if !vs.awaitVersion(state.WithEdits) {
-		return
-	}
-	for _, all := range vs.list() {
-		all.nameMachines()
-	}
-	vs.awaitVersion(state.NewestVersion)
-}
-
-// awaitVersion reports false if the term ends first.
-func (vs *Volumes) awaitVersion(want state.ClusterVersion) bool {
-	for !vs.term.ClusterReaches(want) {
-		if !vs.term.Sleep(raiseEvery) {
-			return false
-		}
-	}
-	return true
-}
 
 // nameMachines brings the labels of the volume's machines up to date, and names the connected ones.
 func (all *Mounts) nameMachines() {
@@ -59,25 +33,21 @@ func withSlot(m state.NameMachine, k *keys.Keyring, member [32]byte) state.NameM
 	return m
 }
 
-// nameMachine records the label and the host of the mount's machine in the log. A mount that shows
-// no key leaves the label as it is.
+// nameMachine records the label and the host of the mount's machine in the log.
 func (t *mountStream) nameMachine() {
 	var own state.Session
 	var old state.NameMachine
-	var lives, supported bool
+	var lives bool
 	t.all.view(func(v *state.View) {
 		own, lives = v.Session(t.sid)
 		old, _ = v.MachineNames(state.MachineOf(t.client))
-		supported = v.EditsFrom() != 0
 	})
 	k := t.all.ring.Load()
-	if k == nil || !lives || !supported {
+	if k == nil || !lives {
 		return
 	}
-	names := old
-	if names.Client, names.Host = t.client, own.Host; t.memberKey != nil {
-		names = withSlot(names, k, *t.memberKey)
-	}
+	names := withSlot(old, k, t.memberKey)
+	names.Client, names.Host = t.client, own.Host
 	t.all.replaceMachineNames(old, names)
 }
 
@@ -113,9 +83,6 @@ func (t *mountStream) readAboutEdits(up *wire.Up) *wire.Down {
 	q, d := up.GetListEdits(), &wire.Down{Id: up.Id}
 	t.all.view(func(v *state.View) {
 		switch _, there := v.At(q.GetSince()); {
-		case v.EditsFrom() == 0:
-			d = errorMessage(up.Id, lcfs.Errorf(op, lcfs.Unsupported, "%s is older or does not answer",
-				t.term.OlderMaster()).WithRemedy("upgrade and start all masters"))
 		case q.GetSince() != 0 && !there:
 			d = errorMessage(up.Id, lcfs.Errorf(op, lcfs.Stale, "the snapshot has been deleted"))
 		case q != nil:
@@ -147,13 +114,9 @@ func listEdits(v *state.View, q *wire.ListEdits) *wire.Edits {
 		if row.Name != "" {
 			out.Name, out.Fid, out.Domain = []byte(row.Name), row.FID[:], row.Domain
 		}
-		for at, e := range row.Edits {
-			isOwnTouch := func(o state.Edit) bool { return o.Kind == state.EditTouch && o.Machine == e.Machine }
-			if !q.Touches && e.Kind == state.EditContent && slices.ContainsFunc(row.Edits[at+1:], isOwnTouch) {
-				continue // a mount of 0.4 would list the two as two changes
-			}
+		for _, e := range row.Edits {
 			onlyTimes := e.Kind == state.EditTouch
-			if onlyTimes { // mounts of 0.4 skip a new kind
+			if onlyTimes { // the wire has no kind for it
 				e.Kind = state.EditContent
 			}
 			out.Edits = append(out.Edits, &wire.Edit{Kind: uint32(e.Kind), Machine: uint64(e.Machine), Order: e.Order,

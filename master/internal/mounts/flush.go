@@ -11,14 +11,13 @@ import (
 )
 
 // Flush asks the mounts in a scope to send their pending changes, and returns when they have done
-// so or ctx ends. It returns HOST:PATH of each mount that did not confirm, such as an older or an
-// absent one.
+// so or ctx ends. It returns HOST:PATH of each mount that did not confirm, such as an absent one.
 func (vs *Volumes) Flush(ctx context.Context, scope state.Scope) (without []string) {
 	return vs.flushMounts(ctx, scope, false)
 }
 
 // FlushBriefly is Flush for each minute, and for all volumes. It leaves out the stores through
-// mappings, the mounts of 0.5, which would send these too, and the mounts that still owe an answer.
+// mappings, and the mounts that still owe an answer.
 func (vs *Volumes) FlushBriefly(ctx context.Context) { vs.flushMounts(ctx, state.AllVolumes, true) }
 
 func (vs *Volumes) flushMounts(ctx context.Context, scope state.Scope, isBrief bool) (without []string) {
@@ -92,22 +91,19 @@ func (t *mountStream) answerFlushes(ids []uint64) {
 // flushWaiters holds the callers that wait for one mount to flush, by the number of the request.
 type flushWaiters struct {
 	mu    sync.Mutex
-	waits map[uint64]chan bool // nil if the mount is too old to flush on request, or has gone
-
-	knowsBrief bool
+	waits map[uint64]chan bool // nil if the mount does not flush on request, or has gone
 }
 
-func (f *flushWaiters) open(knowsBrief bool) {
+func (f *flushWaiters) open() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.waits, f.knowsBrief = map[uint64]chan bool{}, knowsBrief
+	f.waits = map[uint64]chan bool{}
 }
 
 func (f *flushWaiters) add(request *wire.Flush, done chan bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	takesBrief := f.knowsBrief && len(f.waits) == 0
-	isSkipped := request.Brief && !takesBrief
+	isSkipped := request.Brief && len(f.waits) > 0
 	if f.waits == nil || isSkipped {
 		return false
 	}

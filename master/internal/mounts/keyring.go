@@ -3,19 +3,16 @@ package mounts
 import (
 	"bytes"
 	"slices"
-	"strings"
 	"time"
 
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
 
 // The keyring lists the members that may open the volume. Masters cannot decrypt it, but they can
-// verify that a session belongs to a member, and they serve no other session. Mounts of the first
-// release name no member; they are served only while the keyring is not closed.
+// verify that a session belongs to a member, and they serve no other session.
 
 // readKeyring loads the keyring from the state.
 func (all *Mounts) readKeyring() error {
@@ -59,13 +56,12 @@ func (all *Mounts) hasExpiryBetween(since, now time.Time) bool {
 
 // isOutForGood reports whether a member is removed, or has expired by more than the leader's clock
 // alone. Only then is its machine shut out, which no correction of the clock takes back.
-func (all *Mounts) isOutForGood(k *keys.Keyring, key *[32]byte) bool {
-	return key != nil && checkMember(k, "", key, all.term.ConfirmedNow()) != nil
+func (all *Mounts) isOutForGood(k *keys.Keyring, key [32]byte) bool {
+	return checkMember(k, key, all.term.ConfirmedNow()) != nil
 }
 
 // evictRemovedMembers ends the sessions of members whose slot is removed or has expired. It also
-// makes the cluster refuse their machines, whose certificates allow more than mounting. And
-// it ends the session of an older mount that has come just before the first rule for compression.
+// makes the cluster refuse their machines, whose certificates allow more than mounting.
 func (all *Mounts) evictRemovedMembers() {
 	k := all.ring.Load()
 	if k == nil {
@@ -74,7 +70,7 @@ func (all *Mounts) evictRemovedMembers() {
 	all.mu.Lock()
 	var out []*mountStream
 	for _, t := range all.byID {
-		if checkMember(k, t.client, t.memberKey, all.term.Now()) != nil || t.checkReadsSlots(k) != nil {
+		if checkMember(k, t.memberKey, all.term.Now()) != nil {
 			out = append(out, t)
 		}
 	}
@@ -86,31 +82,16 @@ func (all *Mounts) evictRemovedMembers() {
 		all.End(t.sid, removedKey)
 	}
 	all.shutOutAbsentRemovedMembers()
-	if k.Closed() {
-		all.endKeylessSessions()
-	}
 }
 
 // checkMember returns an error unless the mount may have a session. key is the member key that the
-// mount has proven to hold, or nil.
-func checkMember(k *keys.Keyring, client string, key *[32]byte, now time.Time) error {
+// mount has proven to hold.
+func checkMember(k *keys.Keyring, key [32]byte, now time.Time) error {
 	const op = "open session"
 	if k == nil {
 		return nil // no volume yet: its creator becomes the first member
 	}
-	if key == nil {
-		// Every server of 'lcfs cluster join' has such a name, and the first release cannot get
-		// one.
-		if strings.HasPrefix(client, pki.MachinePrefix) {
-			return lcfs.Errorf(op, lcfs.Unauthenticated, "this machine has not shown a key of the volume")
-		}
-		if k.Closed() {
-			return lcfs.Errorf(op, lcfs.VersionMismatch,
-				"mounts of this volume have to show that they hold a key: install this release of lcfs")
-		}
-		return nil
-	}
-	switch s, ok := k.Member(*key); {
+	switch s, ok := k.Member(key); {
 	case !ok:
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "this machine's key does not open the volume")
 	case s.HasExpired(now):
@@ -118,12 +99,6 @@ func checkMember(k *keys.Keyring, client string, key *[32]byte, now time.Time) e
 			s.Until.UTC().Format(time.DateTime)).WithRemedy("ask the volume's owner for a new invitation")
 	}
 	return nil
-}
-
-// IsOpen reports whether a client without a key can get a session by posing as a mount of 0.1.
-func (all *Mounts) IsOpen() bool {
-	k := all.ring.Load()
-	return k != nil && !k.Closed()
 }
 
 // RefusingKeyring returns the sorted places of the mounts that have seen a later keyring than the
@@ -147,58 +122,40 @@ type rights struct {
 // mayWrite reports whether the member may change the volume.
 func (t *mountStream) mayWrite() bool {
 	k := t.all.ring.Load()
-	if k == nil || t.memberKey == nil {
+	if k == nil {
 		return true
 	}
 	r := t.rights.Load()
 	if r == nil || r.in != k {
-		s, _ := k.Member(*t.memberKey)
+		s, _ := k.Member(t.memberKey)
 		r = &rights{in: k, write: !s.OnlyReads()}
 		t.rights.Store(r)
 	}
 	return r.write
 }
 
-// projectRight returns the member's right over projects; see keys.Keyring.ProjectRight. A mount
-// that names no member has none: any mount could leave out its key.
+// projectRight returns the member's right over projects; see keys.Keyring.ProjectRight.
 func (t *mountStream) projectRight() uint8 {
 	k := t.all.ring.Load()
-	if k == nil || t.memberKey == nil {
+	if k == nil {
 		return 0
 	}
-	return k.ProjectRight(*t.memberKey)
-}
-
-// verifyMemberKey verifies and records the mount's member key, if the hello has one.
-func (t *mountStream) verifyMemberKey(h *wire.Hello) error {
-	if len(h.Member) == 0 {
-		return nil
-	}
-	claim := keys.Claim{CID: t.term.CID, Session: t.sid, Machine: t.client}
-	if !claim.SignedBy(h.Member, h.Proof) {
-		return lcfs.Errorf("open session", lcfs.Unauthenticated, "the signature for its key is wrong")
-	}
-	key := [32]byte(h.Member)
-	t.memberKey = &key
-	return nil
+	return k.ProjectRight(t.memberKey)
 }
 
 // checkKeyring puts the current keyring into a welcome, and checks that it admits the mount.
 func (t *mountStream) checkKeyring(w *wire.Welcome) (*keys.Keyring, error) {
 	k := t.all.ring.Load()
-	if err := t.checkReadsSlots(k); err != nil {
-		return k, err // without the keyring, which the mount could not read
-	}
 	if k != nil {
 		w.Keyring = k.Bytes()
 	}
-	return k, checkMember(k, t.client, t.memberKey, t.term.Now())
+	return k, checkMember(k, t.memberKey, t.term.Now())
 }
 
 // sendNewKeyring sends the current keyring if the mount lacks it. It does nothing before the
-// welcome, or for a mount of the first release, which would ignore the message.
+// welcome.
 func (t *mountStream) sendNewKeyring() {
-	if k := t.knows.Load(); k == nil || k == t.all.ring.Load() || t.memberKey == nil {
+	if k := t.knows.Load(); k == nil || k == t.all.ring.Load() {
 		return
 	}
 	t.telling.Lock()
@@ -243,8 +200,7 @@ func (t *mountStream) mayUseOldKeyring() bool {
 // refuses this one. A command that is repeated because its answer was lost gets the first answer.
 //
 // After the masters have gone back, a mount brings a keyring that skips serials. It sends that
-// keyring once for each of them, because leaders of earlier releases expect the row to have the
-// keyring's serial.
+// keyring once for each of them, so that the row has the keyring's serial.
 func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 	next, err := keys.ParseKeyring(b)
 	if err != nil {
@@ -253,10 +209,9 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 	var row state.Keyring
 	var present *keys.Keyring
 	var formatted, repeated bool
-	var version state.ClusterVersion
 	t.all.view(func(v *state.View) {
 		row, formatted = v.Keyring()
-		repeated, version = v.HasResult(t.sid, seq), v.ClusterVersion()
+		repeated = v.HasResult(t.sid, seq)
 	})
 	if formatted {
 		if present, err = keys.ParseKeyring(row.Data); err != nil {
@@ -269,25 +224,6 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 		t.all.log.Warn("keyring refused", "member", t.client, "err", err)
 		return nil, err
 	}
-	if next.HasTimeLimits() && version < state.WithVolumes && !repeated {
-		t.term.Go(t.term.RaiseVersion)
-		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,
-			"%s is older or does not answer: it could lead, and would serve expired members", t.term.OlderMaster()).
-			WithRemedy("upgrade and start all masters")
-	}
-	if next.HasUsedCompression() && (present == nil || !present.HasUsedCompression()) && !repeated {
-		if err := t.all.checkFirstCompression(); err != nil {
-			return nil, err
-		}
-	}
-	epoch, _ := next.Epochs()
-	restrictsMembers := epoch > 1 || slices.ContainsFunc(next.Slots(), keys.Slot.OnlyReads)
-	if restrictsMembers && version < state.WithSnapshots && !repeated {
-		// ask the other masters, so that the next try can succeed
-		t.term.Go(t.term.RaiseVersion)
-		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,
-			"a master runs lcfs 0.1, or has not answered since this leader was elected: that master could lead, and would serve removed members")
-	}
 	return &state.PutKeyring{Keyring: state.Keyring{Serial: row.Serial + 1, Data: b}}, nil
 }
 
@@ -295,9 +231,9 @@ func (t *mountStream) checkNewKeyring(seq uint64, b []byte) (*state.PutKeyring, 
 // the volume's creator. The signature alone is not enough: any member could bring the keyring of a
 // trial restore, and so undo a removal.
 func (t *mountStream) mayPublish(next, present *keys.Keyring) bool {
-	if t.memberKey == nil || next.Generation() <= present.Generation() || next.Serial() <= present.Serial() {
+	if next.Generation() <= present.Generation() || next.Serial() <= present.Serial() {
 		return false
 	}
-	own, isMember := present.Member(*t.memberKey)
+	own, isMember := present.Member(t.memberKey)
 	return isMember && own.ID == present.Slots()[0].ID && next.Verify(present.VID(), 0, 0) == nil
 }

@@ -10,10 +10,7 @@ import (
 // recordMember records in the log that the mount's machine has a key, and where its member has
 // mounted. If that fails, the next hello tries again.
 func (t *mountStream) recordMember(k *keys.Keyring) {
-	if t.memberKey == nil {
-		return
-	}
-	if err := access.RecordKey(t.term, k, t.client, *t.memberKey); err != nil {
+	if err := access.RecordKey(t.term, k, t.client, t.memberKey); err != nil {
 		t.all.log.Debug("a machine's key is not noted", "member", t.client, "err", err)
 	}
 	if k != nil {
@@ -27,17 +24,14 @@ func (t *mountStream) recordMember(k *keys.Keyring) {
 func (t *mountStream) recordLastMount() {
 	var own state.Session
 	var last state.LastMount
-	t.all.view(func(v *state.View) { own, _ = v.Session(t.sid); last, _ = v.LastMount(*t.memberKey) })
+	t.all.view(func(v *state.View) { own, _ = v.Session(t.sid); last, _ = v.LastMount(t.memberKey) })
 	if last.At >= own.Began {
-		// already recorded: the session is not new, and the masters could record it when it began
+		// already recorded: the session is not new
 		return
 	}
-	v := &state.LastMount{MemberKey: *t.memberKey, Client: t.client, Host: own.Host, MountPoint: own.MountPoint,
+	v := &state.LastMount{MemberKey: t.memberKey, Client: t.client, Host: own.Host, MountPoint: own.MountPoint,
 		At: own.Began}
 	t.term.Go(func() {
-		if !t.term.ClusterReaches(state.WithSnapshots) {
-			return
-		}
 		if _, err := t.term.Propose(v); err != nil {
 			t.all.log.Debug("a visit is not noted", "member", t.client, "err", err)
 		}
@@ -52,14 +46,14 @@ func (all *Mounts) listSharedMachines() map[string]bool {
 	all.view(func(v *state.View) { lastMounts = v.LastMounts() })
 	machines := map[string]bool{}
 	for _, v := range lastMounts {
-		if !all.isOutForGood(k, &v.MemberKey) {
+		if !all.isOutForGood(k, v.MemberKey) {
 			machines[v.Client] = true
 		}
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, t := range all.byID {
-		if t.memberKey != nil && !all.isOutForGood(k, t.memberKey) {
+		if !all.isOutForGood(k, t.memberKey) {
 			machines[t.client] = true
 		}
 	}
@@ -75,7 +69,7 @@ func (all *Mounts) shutOutAbsentRemovedMembers() {
 	all.view(func(v *state.View) { lastMounts, known = v.LastMounts(), v.Sessions() })
 	k := all.ring.Load() // after the rows: an earlier keyring may lack their newest member
 	for _, v := range lastMounts {
-		if !all.isOutForGood(k, &v.MemberKey) {
+		if !all.isOutForGood(k, v.MemberKey) {
 			continue
 		}
 		shared := all.listSharedMachines()
@@ -100,17 +94,12 @@ func (all *Mounts) shutOutAbsentRemovedMembers() {
 }
 
 // listMembers lists where the volume is mounted now, and where each absent member mounted it last.
-// It also lists a disconnected session that has never named a member, as long as mounts of the
-// first release are served: the session may belong to one.
 func (all *Mounts) listMembers() *wire.MembersReply {
 	r := &wire.MembersReply{}
 	var lastMounts []state.LastMount
 	var known []state.Session
 	all.view(func(v *state.View) { lastMounts, known = v.LastMounts(), v.Sessions() })
-	k, present, named := all.ring.Load(), map[[32]byte]bool{}, map[string]bool{}
-	for _, v := range lastMounts {
-		named[v.Client] = true
-	}
+	present := map[[32]byte]bool{}
 	for _, s := range known {
 		all.mu.Lock()
 		t := all.byID[s.SID]
@@ -118,14 +107,11 @@ func (all *Mounts) listMembers() *wire.MembersReply {
 		if t == nil || t.mayUseOldKeyring() {
 			r.Behind++
 		}
-		if t == nil && (named[s.Client] || k == nil || k.Closed()) {
-			continue
+		if t != nil {
+			present[t.memberKey] = true
+			r.Places = append(r.Places,
+				&wire.Place{Member: t.memberKey[:], Host: s.Host, Mount: s.MountPoint, At: s.Began, Now: true})
 		}
-		p := &wire.Place{Host: s.Host, Mount: s.MountPoint, At: s.Began, Now: t != nil}
-		if t != nil && t.memberKey != nil {
-			p.Member, present[*t.memberKey] = t.memberKey[:], true
-		}
-		r.Places = append(r.Places, p)
 	}
 	for _, v := range lastMounts {
 		if !present[v.MemberKey] {

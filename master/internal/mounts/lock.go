@@ -36,7 +36,7 @@ func (t *mountStream) setLock(id uint64, s *wire.SetLock) {
 		number := id | tests
 		t.locking[number] = pendingLock{id, &lock}
 		all.sendLockAnswers(all.locks.Ask(locks.Request{Lock: lock, Number: number, Test: true}))
-	case s.What == wire.SetLock_UNLOCK && !all.locks.MayUnlock(lock): // only older mounts get this far
+	case s.What == wire.SetLock_UNLOCK && !all.locks.MayUnlock(lock): // a mount checks that itself
 		t.out.pushLockAnswer(&wire.Down{Id: id, Kind: uint32(lcfs.NoLocks)})
 	case s.What == wire.SetLock_UNLOCK:
 		all.sendLockAnswers(all.locks.Unlock(lock))

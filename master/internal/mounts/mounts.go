@@ -36,7 +36,7 @@ type Config struct {
 	ShutOut func(machine string) bool
 	// CheckMemory refuses a mount that has seen log entries which the masters have lost. Kinds:
 	// Fenced, the mount must begin a new session; Unavailable, the masters may yet turn out to have
-	// the entries. The position is nil if the mount has seen nothing or is of an older release.
+	// the entries. The position is nil if the mount has seen nothing.
 	CheckMemory func(context.Context, *wire.LogPosition) error
 	SyncLog     *synclog.Log // nil unless the volume is local
 	Fault       *fault.Set
@@ -120,15 +120,13 @@ type Mounts struct {
 	locks   *locks.Table
 	recalls map[locks.File]lockRecall
 	byID    map[lcfs.SessionID]*mountStream
-	keyless map[lcfs.SessionID]string // the machine of each session that names no member
-	resumed chan struct{}             // nil unless the volume is suspended; closed by Resume
+	resumed chan struct{} // nil unless the volume is suspended; closed by Resume
 	tallies tallies
 	events  status.MountEvents
 	// the last takeover of each session that has reported one; a value never changes
 	takeovers map[lcfs.SessionID]*status.Takeover
-	versions  map[lcfs.SessionID]string  // of lcfs, as of the last hello to this leader
-	decoders  map[lcfs.SessionID]decoder // as of the mount's last hello or sleep note
-	gate      chan struct{}              // closed and replaced when waiting requests should try again
+	versions  map[lcfs.SessionID]string // of lcfs, as of the last hello to this leader
+	gate      chan struct{}             // closed and replaced when waiting requests should try again
 	// when reservations were last recalled; the keys have no amount
 	roomRecalls map[state.Reservation]time.Time
 	// for each project with a runFreeRounds: the round that has not begun yet, or nil
@@ -142,16 +140,15 @@ func (vs *Volumes) addMounts(n lcfs.VolumeNumber, known []lcfs.SessionID) *Mount
 		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*mountTally{}},
 		events:  newMountEvents(),
 		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},
-		versions: map[lcfs.SessionID]string{},
-		decoders: map[lcfs.SessionID]decoder{}, roomRecalls: map[state.Reservation]time.Time{},
-		rounds: map[lcfs.ProjectID]*freeRound{}, keyless: map[lcfs.SessionID]string{},
-		gate: make(chan struct{}), turns: map[*sessions.Turn]chan<- time.Duration{}}
+		versions:    map[lcfs.SessionID]string{},
+		roomRecalls: map[state.Reservation]time.Time{},
+		rounds:      map[lcfs.ProjectID]*freeRound{},
+		gate:        make(chan struct{}), turns: map[*sessions.Turn]chan<- time.Duration{}}
 	all.table, all.locks.Closed = sessions.New(time.Now(), all.term.Number, known), true
 	all.view(func(v *state.View) {
 		if row, further := v.Volume(n); further {
 			all.project, all.log = row.Project, all.log.With("volume", row.Name)
 		}
-		all.table.Projects = all.hasProjects(v)
 		if !v.SuspendedSince(n).IsZero() {
 			all.pause()
 		}
@@ -236,8 +233,6 @@ func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	delete(all.tallies.of, sid)
 	delete(all.takeovers, sid)
 	delete(all.versions, sid)
-	delete(all.decoders, sid)
-	delete(all.keyless, sid)
 	all.mu.Unlock()
 	if t != nil {
 		t.sendSessionEnded()

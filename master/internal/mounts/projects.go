@@ -3,13 +3,10 @@ package mounts
 import (
 	"cmp"
 	"encoding/json"
-	"slices"
 
 	"lcfs/internal/status"
 	"lcfs/master/internal/projects"
-	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
-	"lcfs/master/internal/term"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -26,10 +23,10 @@ const (
 // applied.
 func (t *mountStream) checkMayManageProject(seq uint64, id *uint64) (err error) {
 	const op = "manage projects"
-	var repeated, upgraded, exists bool
+	var repeated, exists bool
 	var p state.Project
 	t.all.view(func(v *state.View) {
-		repeated, upgraded = v.HasResult(t.sid, seq), v.ClusterVersion() >= state.WithProjects
+		repeated = v.HasResult(t.sid, seq)
 		if id != nil {
 			p, exists = v.Project(lcfs.ProjectID(*id))
 		}
@@ -38,13 +35,10 @@ func (t *mountStream) checkMayManageProject(seq uint64, id *uint64) (err error) 
 	case repeated:
 	case right == 0:
 		err = missingRightError(op, "the right", "--projects")
-	case !upgraded:
-		err = lcfs.Errorf(op, lcfs.Unsupported, "%s runs lcfs 0.2 or older, or does not answer", t.term.OlderMaster()).
-			WithRemedy("upgrade and start all masters, then try again")
 	case id == nil || right == keys.RightProjects:
 	case !exists || p.Deleted:
 		err = lcfs.Errorf(op, lcfs.NotFound, "there is no such project")
-	case p.Creator != *t.memberKey || p.Creator == [32]byte{}:
+	case p.Creator != t.memberKey:
 		err = missingRightError(op, "the right over projects that another key has created", "--projects")
 	}
 	return err
@@ -57,9 +51,9 @@ func missingRightError(op, right, flag string) error {
 }
 
 // prepareProjects makes a cluster that is new, or has just been upgraded, ready for its first
-// project. It waits for the other masters. If it fails, the command that follows says why.
+// project. If it fails, the command that follows says why.
 func (t *mountStream) prepareProjects() {
-	if t.projectRight() == 0 || !t.term.ClusterReaches(state.WithProjects) {
+	if t.projectRight() == 0 {
 		return
 	}
 	sweep := false
@@ -85,11 +79,7 @@ func (t *mountStream) buildCreateProject(seq uint64) (*state.CreateProject, erro
 	if err := t.checkMayManageProject(seq, nil); err != nil {
 		return nil, err
 	}
-	t.all.updateSessions(func(table *sessions.Table) { table.Projects = true })
-	k := &state.CreateProject{ID: lcfs.NewProjectID()} // a repeated command gets its first number
-	if t.memberKey != nil {
-		k.Creator = *t.memberKey
-	}
+	k := &state.CreateProject{ID: lcfs.NewProjectID(), Creator: t.memberKey} // a repeated command gets its first number
 	return k, t.checkProjectShare(seq, k.Creator)
 }
 
@@ -122,33 +112,6 @@ func (t *mountStream) buildSetProject(seq uint64, s *wire.SetProject) (*state.Se
 		return nil, err
 	}
 	return projects.DecodeChange(s)
-}
-
-// claimsWriteLeaseInProject reports whether a hello claims a write lease inside a project. A mount
-// that knows no borders has such a lease only if its worker has taken over from a newer one.
-func (all *Mounts) claimsWriteLeaseInProject(h *wire.Hello) (yes bool) {
-	exist := false
-	if all.view(func(v *state.View) { exist = all.hasProjects(v) }); !exist {
-		return false
-	}
-	for page := range slices.Chunk(h.Write, term.PageSize) {
-		all.view(func(v *state.View) {
-			yes = yes || slices.ContainsFunc(page, func(dir uint64) bool {
-				n, _ := v.Inode(lcfs.Ino(dir))
-				return n.Project() != 0
-			})
-		})
-	}
-	return yes || h.Lease != 0
-}
-
-// hasProjects reports whether this volume has a project, or is one.
-func (all *Mounts) hasProjects(v *state.View) bool {
-	if all.project != 0 {
-		return true
-	}
-	_, found := v.Projects(0, 0)
-	return found
 }
 
 // statFS returns the figures for df, in a project or in the volume.

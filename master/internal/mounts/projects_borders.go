@@ -18,7 +18,7 @@ func projectsMovedBy(v *state.View, c *meta.Commit) (projects []lcfs.ProjectID, 
 			continue
 		}
 		p, _ := v.Project(n.Project())
-		if p.Top != ino || p.Deleted || v.ClusterVersion() < state.WithOverdrafts {
+		if p.Top != ino || p.Deleted {
 			return nil, false
 		}
 		projects = append(projects, p.ID)
@@ -35,7 +35,7 @@ func (q *commandPipeline) checkBorderCrossing(seq uint64, c *meta.Commit) error 
 	var projects []lcfs.ProjectID
 	var ok bool
 	if q.t.all.view(func(v *state.View) { projects, ok = projectsMovedBy(v, c) }); !ok {
-		return lcfs.Errorf("move a directory", lcfs.CrossDomain, "only a project crosses a border, once all masters can")
+		return lcfs.Errorf("move a directory", lcfs.CrossDomain, "only a project crosses a border")
 	}
 	for _, id := range projects {
 		if err := q.t.checkMayManageProject(seq, (*uint64)(&id)); err != nil {

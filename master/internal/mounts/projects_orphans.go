@@ -164,14 +164,10 @@ func (all *Mounts) freeOrphans(inos []lcfs.Ino) bool {
 	if len(inos) == 0 {
 		return true
 	}
-	together := 1
-	if all.term.ClusterAtLeast(state.WithSnapshots) {
-		together = freeTogether
-	}
 	var running sync.WaitGroup
 	var failed atomic.Bool
 	slots := make(chan struct{}, freeWorkers)
-	for part := range slices.Chunk(inos, together) {
+	for part := range slices.Chunk(inos, freeTogether) {
 		slots <- struct{}{}
 		running.Go(func() {
 			if err := all.proposeFree(part); err != nil {
@@ -193,12 +189,8 @@ func (all *Mounts) proposeFree(inos []lcfs.Ino) error {
 		}
 		all.mu.Unlock()
 	}()
-	var cmd state.Command = &state.FreeOrphans{Inos: inos}
-	if len(inos) == 1 { // older masters know only this command
-		cmd = &state.FreeOrphan{Ino: inos[0]}
-	}
 	for more := true; more; {
-		r, err := all.term.Propose(cmd)
+		r, err := all.term.Propose(&state.FreeOrphans{Inos: inos})
 		if err != nil {
 			return err
 		}

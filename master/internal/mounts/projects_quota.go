@@ -29,27 +29,13 @@ func amountFromWire(a *wire.Amount) lcfs.Amount {
 	return lcfs.Amount{Bytes: a.GetBytes(), Files: a.GetFiles()}
 }
 
-// isUnsupportedReservation reports whether a command is a ReserveRoom that the log may not contain
-// yet. Such a cluster has no projects, so every number stands for the volume.
-func (t *mountStream) isUnsupportedReservation(c *wire.Command) (yes bool) {
-	if c.GetReserveRoom() != nil {
-		t.all.view(func(v *state.View) { yes = v.ClusterVersion() < state.WithProjects })
-	}
-	return yes
-}
-
-// buildReserveRoom returns the command for a request. There is no overdraft while an older master
-// runs.
-func (t *mountStream) buildReserveRoom(r *wire.ReserveRoom) (k state.Command) {
+func buildReserveRoom(r *wire.ReserveRoom) state.Command {
 	plain := state.ReserveRoom{Project: lcfs.ProjectID(r.Project), Keep: amountFromWire(r.Keep),
 		Need: amountFromWire(r.Need), Want: amountFromWire(r.Want)}
-	k = &plain
-	t.all.view(func(v *state.View) {
-		if r.Overdraw && v.ClusterVersion() >= state.WithOverdrafts {
-			k = &state.OverdrawRoom{ReserveRoom: plain}
-		}
-	})
-	return k
+	if r.Overdraw {
+		return &state.OverdrawRoom{ReserveRoom: plain}
+	}
+	return &plain
 }
 
 // reservationReply returns the answer to a ReserveRoom, or nil if the state has refused the
@@ -193,8 +179,7 @@ func reservationsWithin(v *state.View, quotas []state.Project,
 }
 
 // recallReservations asks the mounts to return reservations, and deletes the reservations that no
-// mount trusts any more: the mount is silent, or a worker of an older release has taken it over. It
-// reports whether the log took all deletions.
+// mount trusts any more, as it is silent. It reports whether the log took all deletions.
 func (all *Mounts) recallReservations(list []state.Reservation) (done bool) {
 	var expired []state.Reservation
 	now := time.Now()
@@ -206,7 +191,7 @@ func (all *Mounts) recallReservations(list []state.Reservation) (done bool) {
 		// Renewed may be by the clock of an earlier leader, and so lie in the future.
 		old := now.Sub(time.Unix(0, r.Renewed)).Abs() > sessions.SilentLimit
 		t := all.byID[r.Session]
-		if old && (all.table.Silent(now, r.Session) && !all.table.IsPausing(now) || t != nil && !t.reserves) {
+		if old && all.table.Silent(now, r.Session) && !all.table.IsPausing(now) {
 			expired = append(expired, r)
 		} else if t != nil && !recalled {
 			all.roomRecalls[r] = now

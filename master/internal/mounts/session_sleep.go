@@ -15,9 +15,6 @@ import (
 // writeSleepNote writes a silent session's leases, locks and open inodes to the log, in the form of
 // a hello. The next leader then need not wait for the mount's own hello.
 func (all *Mounts) writeSleepNote(sid lcfs.SessionID) {
-	if !all.term.ClusterAtLeast(state.WithSnapshots) {
-		return
-	}
 	now := time.Now()
 	all.noting.Lock()
 	has := all.putToSleep(now, sid)
@@ -44,15 +41,8 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 		return nil
 	}
 	held := all.dropStream(sid)
-	h := &wire.Hello{Leases: true, Lease: had.Lease, Forgets: had.Forgets, Open: inosToWire(all.opens.All(sid)),
-		Shards: all.decoders[sid].shards, Compression: all.decoders[sid].slots}
-	for _, lease := range had.Leases {
-		if lease.Write {
-			h.Write = append(h.Write, uint64(lease.Dir))
-		} else {
-			h.Read = append(h.Read, uint64(lease.Dir))
-		}
-	}
+	h := &wire.Hello{Lease: had.Lease, Write: inosToWire(had.Write), Open: inosToWire(all.opens.All(sid)),
+		Forgets: true, Shards: true, Compression: true} // a leader of 0.6 reads these
 	for _, lock := range held {
 		h.Locks = append(h.Locks, wire.NewLock(lock))
 	}
@@ -79,7 +69,6 @@ func (all *Mounts) removeSleepNote(sid lcfs.SessionID) error {
 // loadSleepNotes loads the sleep notes at the start of a term. The leader waits for the hello of
 // each session without a note.
 func (all *Mounts) loadSleepNotes(now time.Time, list []state.PutSleepNote) {
-	all.view(func(v *state.View) { all.table.Notes = v.ClusterVersion() >= state.WithSnapshots })
 	for _, s := range list {
 		h := &wire.Hello{}
 		err := proto.Unmarshal(s.Has, h)
@@ -91,10 +80,8 @@ func (all *Mounts) loadSleepNotes(now time.Time, list []state.PutSleepNote) {
 			all.log.Warn("a note of a silent session makes no sense", "session", s.SID, "err", err)
 			continue
 		}
-		all.table.AddSleeper(now, s.SID, sessions.SleepNote{Lease: h.Lease, Leases: claimedLeases(h, false),
-			Forgets: h.Forgets})
+		all.table.AddSleeper(now, s.SID, sessions.SleepNote{Lease: h.Lease, Write: inosFromWire(h.Write)})
 		all.opens.Replace(s.SID, all.pairWithLeaseDirs(h.Open))
 		all.locks.Replace(s.SID, held)
-		all.decoders[s.SID] = decoderOf(h)
 	}
 }

@@ -38,7 +38,7 @@ func (all *Mounts) describeSession(row *state.Session) status.Mount {
 	}
 	if t := all.byID[sid]; t != nil {
 		told := t.told.Load()
-		m.Forgeable, m.Unsettled = !t.bindsKeys, told.GetPending()
+		m.Unsettled = told.GetPending()
 		m.Oldest = (time.Duration(told.GetOldest()) * time.Millisecond).Seconds()
 		for _, p := range told.GetStopped() {
 			m.Stopped = append(m.Stopped, status.Program{PID: p.Pid, Started: p.Started})

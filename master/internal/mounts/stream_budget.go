@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"lcfs/master/internal/footprint"
 	"lcfs/pkg/wire"
 )
 
@@ -31,7 +30,6 @@ func sizeInMemory(m proto.Message) int {
 // else is reserved.
 type byteBudget struct {
 	most int
-	conn *footprint.Conn // is charged, too, and ends the stream if it cannot pay; may be nil
 
 	mu   sync.Mutex
 	used int           // guarded by mu
@@ -40,7 +38,6 @@ type byteBudget struct {
 
 // reserve waits until there is room for n, and takes it.
 func (b *byteBudget) reserve(n int) {
-	_ = b.conn.Charge(n) // the caller holds the bytes while it waits
 	for {
 		b.mu.Lock()
 		if b.used == 0 || b.used+n <= b.most {
@@ -67,19 +64,15 @@ func (b *byteBudget) reserved() int {
 // tryReserve takes n if there is room.
 func (b *byteBudget) tryReserve(n int) bool {
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	fits := b.used == 0 || b.used+n <= b.most
 	if fits {
 		b.used += n
-	}
-	b.mu.Unlock()
-	if fits {
-		_ = b.conn.Charge(n)
 	}
 	return fits
 }
 
 func (b *byteBudget) release(n int) {
-	b.conn.Release(n)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used -= n

@@ -4,11 +4,11 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/internal/version"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 )
 
@@ -16,13 +16,25 @@ const maxDead = 64 // most sessions that one mount may report as dead
 
 var errOthersSession = lcfs.Errorf("open session", lcfs.Unauthenticated, "the session is that of another member")
 
+// checkHello refuses a first message that is no hello, or that comes from too old a mount.
+func checkHello(h *wire.Hello) error {
+	const op = "open session"
+	if len(h.GetSid()) != len(lcfs.SessionID{}) {
+		return lcfs.Errorf(op, lcfs.Invalid, "the first message is no hello with a session id")
+	}
+	err := version.Check(op, "this mount", h.Build)
+	if isWorking := h.Position != nil || wasServedBefore(h); err != nil && isWorking {
+		// After a lasting error, the mount would drop its pending changes. In an outage it keeps
+		// them.
+		return lcfs.E(op, lcfs.Unavailable, err)
+	}
+	return err
+}
+
 // handleHello begins or resumes the session. It returns the welcome and the keyring in it. A mount
 // without a slot in the keyring gets the welcome together with the error, so it can see why.
 func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error) {
 	const op = "open session"
-	if len(h.GetSid()) != len(t.sid) {
-		return nil, nil, lcfs.Errorf(op, lcfs.Invalid, "the first message is no hello with a session id")
-	}
 	all := t.all
 	if err := t.identifyMount(h); err != nil {
 		return nil, nil, err
@@ -41,8 +53,8 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 	}
 	cid := all.term.CID
 	w := &wire.Welcome{Term: all.term.Number, Cid: cid[:], Masters: all.term.Masters(),
-		Replicas: uint32(all.term.Cluster().Settings.Replicas), Members: true, Prefetches: true, TimeLimits: true,
-		Compression: true}
+		Replicas: uint32(all.term.Cluster().Settings.Replicas),
+		Members:  true, Prefetches: true, TimeLimits: true, Compression: true} // a mount of 0.6 reads these
 	ring, refused := t.checkKeyring(w)
 	if refused != nil && known {
 		all.End(t.sid, removedKey)
@@ -88,23 +100,18 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 	return w, k, nil
 }
 
-// identifyMount records who the mount is and what it can do. It refuses an older mount in a further
-// volume, which would look for another root.
+// identifyMount records who the mount is. Kind Unauthenticated if it does not prove a member key.
 func (t *mountStream) identifyMount(h *wire.Hello) error {
-	t.sid, t.readOnly, t.bindsKeys, t.reserves = lcfs.SessionID(h.Sid), h.ReadOnly, h.BindsKeys, h.Projects
-	t.readsSlots = h.Compression
+	t.sid, t.readOnly = lcfs.SessionID(h.Sid), h.ReadOnly
+	claim := keys.Claim{CID: t.term.CID, Session: t.sid, Machine: t.client}
+	if !claim.SignedBy(h.Member, h.Proof) {
+		return lcfs.Errorf("open session", lcfs.Unauthenticated, "this machine has not shown a key of the volume")
+	}
+	t.memberKey = [32]byte(h.Member)
 	if h.Flushes {
-		t.flushing.open(h.BriefFlushes)
+		t.flushing.open()
 	}
-	if err := t.verifyMemberKey(h); err != nil {
-		return err
-	}
-	if t.all.number == lcfs.FirstVolume ||
-		t.memberKey != nil && h.Volumes && h.Projects && h.Shards && h.Flushes && h.BindsKeys {
-		return nil
-	}
-	return lcfs.Errorf("open session", lcfs.VersionMismatch, "this lcfs can mount only a cluster's first volume").
-		WithRemedy("upgrade lcfs on this machine")
+	return nil
 }
 
 // wasServedBefore reports whether the session has been served before: it has answers, leases or
@@ -119,13 +126,9 @@ func wasServedBefore(h *wire.Hello) bool {
 // locks have come back.
 func (t *mountStream) registerStream(h *wire.Hello, claim uint64, claimed claimedLocks, w *wire.Welcome) error {
 	const op = "open session"
-	if err := t.admitKeylessSession(); err != nil { // the session may be of an earlier term
-		return err
-	}
 	all := t.all
 	t.place = status.CleanHost(h.Host) + ":" + state.CleanText(h.Mount)
 	open, fits, late, noted, suspended := all.pairWithLeaseDirs(h.Open), true, false, false, false
-	blind := !h.Projects && all.claimsWriteLeaseInProject(h)
 	all.updateSessions(func(table *sessions.Table) {
 		// if this stream has ended meanwhile, the mount may have said a newer hello, which counts
 		gone := t.ctx.Err() != nil && table.State(time.Now(), t.sid) != ""
@@ -136,16 +139,10 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, claimed claime
 		if before := all.byID[t.sid]; before != nil {
 			before.cancel()
 		}
-		all.byID[t.sid], all.decoders[t.sid], all.versions[t.sid] = t, decoderOf(h), version.OfPeer(h.Build)
+		all.byID[t.sid], all.versions[t.sid] = t, version.OfPeer(h.Build)
 		w.Lease = table.Hello(time.Now(), t.sid, claim)
-		table.RecordBorders(t.sid, h.Projects)
-		w.Slept, noted = table.BeginWake(t.sid, h.Forgets)
-		if h.Leases {
-			fits = table.Claim(time.Now(), t.sid, claimedLeases(h, w.Slept))
-		}
-		if blind {
-			all.sendLeaseActions(table.RecallAll(time.Now(), t.sid))
-		}
+		w.Slept, noted = table.BeginWake(t.sid)
+		fits = table.Claim(time.Now(), t.sid, claimedLeases(h, w.Slept))
 		all.opens.Replace(t.sid, open)
 		w.Regained = t.replaceLocks(claimed)
 	})
@@ -178,9 +175,6 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, claimed claime
 
 // beginSession records a new session in the log.
 func (t *mountStream) beginSession(h *wire.Hello) error {
-	if err := t.admitKeylessSession(); err != nil {
-		return err
-	}
 	own := state.Session{SID: t.sid, Client: t.client, Host: state.CleanText(h.Host),
 		MountPoint: state.CleanText(h.Mount),
 		Began:      time.Now().UnixNano()}
@@ -193,9 +187,6 @@ func (t *mountStream) beginSession(h *wire.Hello) error {
 		}
 	}
 	if err != nil {
-		t.all.mu.Lock()
-		defer t.all.mu.Unlock()
-		delete(t.all.keyless, t.sid)
 		return err
 	}
 	t.all.noteNewMount()

@@ -73,7 +73,6 @@ func (vs *Volumes) Start(s Snapshots) {
 	vs.snapshots = s
 	vs.term.Go(vs.watchTimeouts)
 	vs.term.Go(vs.freeDestroyedVolumes)
-	vs.term.Go(vs.startEdits)
 	for range greetings {
 		vs.term.Go(vs.handleHellos)
 	}
@@ -81,6 +80,7 @@ func (vs *Volumes) Start(s Snapshots) {
 	vs.term.Go(func() {
 		for _, all := range vs.list() {
 			all.evictRemovedMembers()
+			all.nameMachines()
 		}
 	})
 }
@@ -168,8 +168,6 @@ func (vs *Volumes) watchTimeouts() {
 			return
 		case <-tick.C:
 		}
-		notes := false
-		vs.term.View(func(v *state.View) { notes = v.ClusterVersion() >= state.WithSnapshots })
 		before, now = now, vs.term.Now()
 		confirmedBefore, confirmed = confirmed, vs.term.ConfirmedNow()
 		for _, all := range vs.list() {
@@ -177,7 +175,6 @@ func (vs *Volumes) watchTimeouts() {
 				vs.term.Go(all.evictRemovedMembers)
 			}
 			all.updateSessions(func(t *sessions.Table) {
-				t.Notes = notes
 				all.dropLateLockHolders()
 				for _, sid := range all.locks.Awaited() {
 					t.RecordLockWait(time.Now(), sid)

@@ -34,8 +34,7 @@ type Server struct {
 	// LacksDisk says that a disk has failed. Without room, such a server is missing, and not full.
 	LacksDisk bool
 
-	Used   float64 // the used fraction of its disks, from 0 to 1
-	Shards bool    // the server can store and decode shards
+	Used float64 // the used fraction of its disks, from 0 to 1
 }
 
 // IsFull reports whether the server works, but lacks the room for so many bytes.

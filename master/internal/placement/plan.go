@@ -311,7 +311,7 @@ func (p *planner) canGrow(s *Server, r *state.Replica) bool {
 
 // canStoreShard reports whether a server can store a shard now.
 func (p *planner) canStoreShard(s *Server, shard erasure.Shard) bool {
-	return s.Doubt < Suspect && s.Shards && s.Free >= p.shardSize(shard)
+	return s.Doubt < Suspect && s.Free >= p.shardSize(shard)
 }
 
 // zoneCanTakeShard reports whether a server's zone may get another shard.
@@ -346,7 +346,7 @@ func (p *planner) chooseServer(a Action, shard erasure.Shard, ok func(*Server, *
 		if p.fragile && r != nil && r.State == state.ReplicaStale && r.Shard != shard {
 			continue
 		}
-		if ok(s, r) && (s.Shards || !p.c.Coded() && shard == erasure.Whole) {
+		if ok(s, r) {
 			among = append(among, *s)
 		}
 	}

@@ -48,7 +48,7 @@ func (m *model) cluster() *Cluster {
 	cl := &Cluster{Replicas: m.replicas, Coding: m.coding}
 	for i, zone := range m.zones {
 		if cl.Zones = append(cl.Zones, string(zone)); !m.dead[name(i)] {
-			cl.Servers = append(cl.Servers, Server{ID: name(i), Zone: string(zone), Free: 1 << 30, Shards: true})
+			cl.Servers = append(cl.Servers, Server{ID: name(i), Zone: string(zone), Free: 1 << 30})
 		}
 	}
 	cl.Wanted = max(1, min(m.replicas, len(cl.Servers)))
@@ -204,10 +204,10 @@ func TestStaleKeepsItsForm(t *testing.T) {
 func TestPlanWaits(t *testing.T) {
 	m := newModel("xxxx", 2, erasure.Code{Data: 2, Parity: 1}, "1 2")
 	cl := m.cluster()
-	cl.Servers[2].Shards, cl.Servers[3].Free = false, 0
+	cl.Servers[2].Free, cl.Servers[3].Free = 0, 0
 	cl.Servers[0].Free, cl.Servers[1].Free = 0, 0
 	if s := Plan(&m.c, cl, Facts{}); s.Need != Repair || s.Action != None || !s.Full {
-		t.Errorf("the only free server with room is of an older release: %+v", s)
+		t.Errorf("no server has room: %+v", s)
 	}
 	whole := newModel("xxxx", 2, erasure.Code{}, "w w")
 	for full, want := range map[int]Need{0: Conversion, 3: Nothing} {

@@ -280,7 +280,7 @@ func isWorthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster
 		return false
 	}
 	for _, s := range cl.Servers { // replicas on dead servers do not matter: they may be gone for long
-		if p := c.Replica(s.ID); p != nil && p.State != state.ReplicaGood || s.ID == to && c.Coded() && !s.Shards {
+		if p := c.Replica(s.ID); p != nil && p.State != state.ReplicaGood {
 			return false
 		}
 	}

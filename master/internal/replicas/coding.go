@@ -2,8 +2,6 @@ package replicas
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"lcfs/internal/clustersetting"
@@ -106,24 +104,16 @@ func (m *Manager) whyCodingIsHeldUp(now *survey, replicas int) (what, remedy str
 	if !code.Valid() {
 		return m.whyNoCodeFits(now)
 	}
-	var old, zones []string
+	var zones []string
 	for _, s := range now.Servers {
 		if s.Doubt < placement.Suspect {
 			zones = append(zones, s.Zone)
 		}
 		if now.streams[s.ID] == nil {
 			return fmt.Sprintf("%s has not reported to the leader yet", s.ID), "wait until it has"
-		} else if !s.Shards {
-			old = append(old, string(s.ID))
 		}
 	}
-	switch mounts := m.mounts.WithoutShards(); {
-	case len(old) > 0:
-		return "chunkservers of lcfs 0.2 or older cannot store shards: " + joinFirstNames(old), "upgrade these chunkservers"
-	case len(mounts) > 0:
-		return "mounts run lcfs 0.2 or older, or have not answered the leader yet: " + joinFirstNames(mounts),
-			"upgrade or unmount these mounts"
-	case placement.CodeFor(zones, replicas) != code:
+	if placement.CodeFor(zones, replicas) != code {
 		return fmt.Sprintf("too few chunkservers work for the code %s", code),
 			"start or repair the chunkservers that 'lcfs status' names, or take them out"
 	}
@@ -146,16 +136,6 @@ func (m *Manager) whyNoCodeFits(now *survey) (what, remedy string) {
 	}
 	return "the chunkservers are in too few zones: a chunk's shards would not survive the loss of one",
 		"add chunkservers in another zone"
-}
-
-// joinFirstNames lists the first few names.
-func joinFirstNames(names []string) string {
-	const most = 5
-	names = slices.Sorted(slices.Values(names))
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
 }
 
 // RoomForReplicas checks that all coded chunks would fit as so many whole replicas. Kind NoSpace.

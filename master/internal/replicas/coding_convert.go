@@ -73,9 +73,7 @@ func (v *converter) newPlanner() *conversionPlanner {
 	m := v.m
 	o := &conversionPlanner{survey: m.recentSurvey()}
 	o.codingPolicy = m.currentCodingPolicy(&o.survey)
-	m.term.View(func(view *state.View) {
-		o.paused = !view.HeldRangesKnown() || view.ClusterVersion() < state.WithShards
-	})
+	m.term.View(func(view *state.View) { o.paused = !view.HeldRangesKnown() })
 	o.paused = o.paused || o.leaving != "" || o.changing || m.isRepairing()
 	if !o.on {
 		return o

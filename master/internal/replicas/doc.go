@@ -69,7 +69,7 @@
 //   - Deleting needs no chunk, and compaction gets its chunks, so a volume can always shrink.
 //   - Nothing is stored: a crash, a restore or a repeated request changes no verdict. A new leader
 //     refuses no volume until the chunkservers have attached, and knows no garbage until its first
-//     scan. A leader of 0.4 knows no shares. Mounts of every release know the answer, NoSpace.
+//     scan.
 //   - The volume is that of the session, and all bytes are counted by the masters. A member that
 //     lies can still ask for more replicas, keep chunks open, or call a chunk a compaction while
 //     the leader asks for one.

@@ -40,8 +40,6 @@ type Mounts interface {
 	Compact(*wire.Compact) bool
 	// WithWriters returns the volumes that have a mount which can compact now.
 	WithWriters() map[lcfs.VolumeNumber]bool
-	// WithoutShards names the mounts that have not said that they can decode shards.
-	WithoutShards() []string
 	// Merge is Compact with all windows for one mount; another turn chooses another mount.
 	Merge(c *wire.Compact, turn int) bool
 }

@@ -60,10 +60,8 @@ func (m *Manager) OpenChunk(n lcfs.VolumeNumber, o *wire.OpenChunk, d *placement
 	m.compactor.noteWriter(n)
 	s := m.term.Cluster().Settings
 	var asked uint8
-	var forMoves bool
 	m.term.View(func(v *state.View) {
-		forMoves = o.Compact && v.ClusterVersion() >= state.WithBackupHolds
-		if v.HasProjects() { // so all masters know the field
+		if v.HasProjects() {
 			asked = uint8(min(o.Replicas, lcfs.MaxReplicas))
 		}
 	})
@@ -86,7 +84,7 @@ func (m *Manager) OpenChunk(n lcfs.VolumeNumber, o *wire.OpenChunk, d *placement
 	}
 	m.applyDoubts(candidates, o.Avoid, d, wish)
 	open := &state.OpenChunk{D: o.D, E: o.E, Suite: uint8(o.Suite), Salt: lcfs.Salt(o.Salt), VID: [16]byte(o.Vid),
-		Replicas: asked, ForMoves: forMoves}
+		Replicas: asked, ForMoves: o.Compact}
 	switch err := m.chooseServers(n, open, o, candidates, wish); {
 	case err == errBeyondShare && m.awaitsServers():
 		return nil, lcfs.Errorf(op, lcfs.Busy, "chunkservers are still connecting to the new leader")
@@ -211,7 +209,7 @@ func (m *Manager) Candidates() []placement.Server {
 			continue
 		}
 		c := placement.Server{ID: row.ID, Zone: row.Zone, Free: lcfs.MaxChunkSize, Open: open[row.ID],
-			Used: usedFraction(s), Shards: s.Shards}
+			Used: usedFraction(s)}
 		if s.Usage != nil { // nil until the server has reported its usage
 			c.Kept = promised[row.ID] + m.Refiller.reservedOn(row.ID) + compactionReserve(s.Usage.Capacity)
 			c.Free = int64(s.Usage.Free) - written[row.ID] - c.Kept

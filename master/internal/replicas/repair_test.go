@@ -17,7 +17,7 @@ func surveyOf(replicas int, alive string) survey {
 		alive: map[lcfs.ServerID]bool{}}
 	for _, id := range alive {
 		s.alive[lcfs.ServerID(id)] = true
-		s.Servers = append(s.Servers, placement.Server{ID: lcfs.ServerID(id), Free: lcfs.MaxChunkSize, Shards: true})
+		s.Servers = append(s.Servers, placement.Server{ID: lcfs.ServerID(id), Free: lcfs.MaxChunkSize})
 		s.Zones = append(s.Zones, "")
 	}
 	return s

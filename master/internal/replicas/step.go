@@ -144,7 +144,7 @@ func (m *Manager) startCopy(c *state.Chunk, step placement.Step, code state.Code
 
 // proposeReplica records a COPYING replica in the state.
 func (m *Manager) proposeReplica(c *state.Chunk, step placement.Step, code state.Code, now *survey) error {
-	var cmd state.Command = &state.AddReplica{Chunk: c.ID, Server: step.Server} // older masters know only this one
+	var cmd state.Command = &state.AddReplica{Chunk: c.ID, Server: step.Server}
 	if step.Shard != erasure.Whole {
 		place := &state.PlaceReplica{Chunk: c.ID, Server: step.Server, Shard: step.Shard, Code: code}
 		if step.Action == placement.Replace {

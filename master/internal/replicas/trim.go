@@ -88,7 +88,7 @@ func (m *Manager) eraseSurplus(c *state.Chunk, id lcfs.ServerID, now *survey) er
 	}
 	epoch := c.Replica(id).Epoch
 	var cmd state.Command = &state.TrimReplica{Chunk: c.ID, Server: id, Epoch: epoch, Proven: proofsOf(proven)}
-	if !c.Coded() { // older masters know only this command
+	if !c.Coded() {
 		erase := &state.EraseReplica{Chunk: c.ID, Server: id, Epoch: epoch}
 		for _, p := range proven {
 			erase.Proven = append(erase.Proven, p.Server)

@@ -34,7 +34,7 @@ func (r *Reporter) describeBackups(s *status.Backups) (f backupFacts) {
 	s.HeldChunks, s.HeldBytes, f.led = held.Chunks, held.Bytes, r.Term.Now().Sub(r.Term.Began)
 	r.Term.View(func(v *state.View) {
 		f.hold = v.TimeSetting(clustersetting.BackupHold)
-		if _, formatted := v.Keyring(); formatted && !r.Self.Private && v.ClusterVersion() >= state.WithBackupHolds {
+		if _, formatted := v.Keyring(); formatted && !r.Self.Private {
 			f.every = v.TimeSetting(clustersetting.BackupEvery)
 		}
 		for _, b := range v.Backups() {

@@ -8,18 +8,11 @@ import (
 	"lcfs/internal/status"
 )
 
-// checkCoding says why no chunks are coded, and names the mounts that cannot decode shards. Both
-// findings are only hints: the data is as safe as wanted.
+// checkCoding says why no chunks are coded. That is only a hint: the data is as safe as wanted.
 func (d *diagnosis) checkCoding() (out []status.Reason) {
 	if k := &d.Coding; k.On() && k.Hindrance != "" {
 		out = append(out, newReason("", status.Healthy, "coding is held up, as "+k.Hindrance, k.Remedy).
 			WithTopic("erasure coding"))
-	}
-	if len(d.oldMounts) > 0 && d.Coding.Chunks > 0 {
-		who := joinFirstNames(d.oldMounts)
-		out = append(out, newReason("", status.Healthy,
-			"lcfs 0.2 or older runs "+who+": programs there get input/output errors for coded chunks while a chunkserver is away",
-			"update lcfs there, and mount again"))
 	}
 	return out
 }

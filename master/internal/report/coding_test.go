@@ -25,9 +25,6 @@ func TestHealthOfShards(t *testing.T) {
 		{func(d *diagnosis) { d.Coding.Hindrance, d.Coding.Remedy = "it rains", "wait" }, status.Healthy,
 			"coding is held up, as it rains; wait"},
 		{func(d *diagnosis) { d.Coding.Hindrance, d.Coding.Setting = "it rains", "off" }, status.Healthy, ""},
-		{func(d *diagnosis) { d.oldMounts = []string{"a:/1", "b:/2", "c:/3", "d:/4"} }, status.Healthy,
-			"lcfs 0.2 or older runs a:/1, b:/2, c:/3 and 1 more: programs there get input/output errors"},
-		{func(d *diagnosis) { d.oldMounts, d.Coding.Chunks = []string{"a:/1"}, 0 }, status.Healthy, ""},
 	} {
 		d := newDiagnosis(3)
 		d.Coding, d.Chunks.ByReplicas[3] = status.Coding{Setting: "on", Counted: true, Chunks: 9}, 9

@@ -31,7 +31,6 @@ type diagnosis struct {
 	fullOn    time.Time       // when the chunkservers' disks will be full; zero: not soon
 	rollback  []status.Reason // about changes that the masters have lost
 	firstRoom []status.Reason // see addFirstRoom and checkCeiling
-	oldMounts []string        // the places of the mounts that cannot decode shards
 	backups   backupFacts
 
 	damagedSnapshots []string // see replicas.Manager.DamagedSnapshots
@@ -45,7 +44,6 @@ type diagnosis struct {
 
 	minReplicas    int                // the setting
 	acceptsTwo     bool               // see clustersetting.TwoMasters
-	noOptions      bool               // a master is too old for that setting
 	commandToLower func(n int) string // see replicas.Manager.CommandToLower
 }
 
@@ -226,7 +224,7 @@ func (d *diagnosis) describeTwoMasters() status.Reason {
 	r := newReason("", status.AtRisk, "there are two masters, and the cluster stops if either fails", "add a third")
 	if d.acceptsTwo {
 		r.Health = status.Healthy
-	} else if !d.noOptions {
+	} else {
 		r.Remedy += ", or accept that with 'lcfs set two-masters=accept'"
 	}
 	return r
@@ -310,11 +308,6 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 					units.RoughDuration(time.Duration(late.Age)*time.Second)),
 				"wait while it catches up; if the age grows, the disk is too slow or too busy").
 				WithTopic("the scrub of "+string(c.ID)))
-		}
-		if len(c.Sick) == 0 && c.FailedDisks > 0 { // an older version does not name the disks
-			out = append(out, newReason(c.ID, status.Degraded,
-				fmt.Sprintf("%s of %s failed", units.Count(uint64(c.FailedDisks), "disk"), c.ID),
-				"see the log of "+string(c.ID)))
 		}
 	}
 	switch alive := d.countLiveChunkservers(); {

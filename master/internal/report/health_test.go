@@ -64,8 +64,6 @@ func healthCases() []healthCase {
 			"disk /srv/x of c has failed: structure needs cleaning|stop c, replace or repair the disk"},
 		{"a disk hangs", three, []status.Chunkserver{a, server("b", "alive", hangs)}, map[int]uint64{2: 5}, status.Degraded,
 			"disk /srv/x of b gets nothing new|log of b"},
-		{"a disk of an older server", three, []status.Chunkserver{a, {ID: "b", State: "alive", FailedDisks: 1}}, nil,
-			status.Degraded, "1 disk of b failed"},
 		{"the disks of a dead server are not looked at", three, []status.Chunkserver{a, b, server("c", "dead", failed)},
 			nil, status.Degraded, "c is dead"},
 		{"fewer copies", three, []status.Chunkserver{a, b, c}, map[int]uint64{1: 1, 2: 5}, status.AtRisk,

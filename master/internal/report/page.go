@@ -10,12 +10,12 @@ import (
 
 	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
-	"lcfs/internal/version"
 	"lcfs/master/internal/events"
 	"lcfs/master/internal/snapshots"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 )
 
 // The dashboard shows at most so many of each.

@@ -4,7 +4,6 @@ import (
 	"lcfs/internal/clustersetting"
 	"lcfs/internal/status"
 	"lcfs/master/internal/state"
-	"lcfs/pkg/lcfs"
 	"lcfs/pkg/units"
 )
 
@@ -33,15 +32,4 @@ func (d *diagnosis) checkProtection() (out []status.Reason) {
 			"run 'lcfs snapshot schedule "+d.idleProtection+"'"))
 	}
 	return out
-}
-
-// checkOpenVolume gives a hint if the first volume still serves mounts without a key. A further
-// volume serves none, and a local volume has no other clients.
-func (r *Reporter) checkOpenVolume() []status.Reason {
-	if r.Self.Private || !r.Mounts.Of(lcfs.FirstVolume).IsOpen() {
-		return nil
-	}
-	return []status.Reason{newReason("", status.Healthy,
-		"the first volume still admits mounts of lcfs 0.1, so a client without a key can delete its files",
-		"run 'lcfs key rotate' once on the machine that made the volume")}
 }

@@ -154,7 +154,6 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	d.firstRoom = append(d.firstRoom, checkCeiling(stored, r.Capacity.Ceiling())...)
 	r.Term.View(func(v *state.View) {
 		d.acceptsTwo = v.Setting(clustersetting.TwoMasters) == "accept"
-		d.noOptions = v.ClusterVersion() < state.WithSnapshots
 		d.idleProtection = findIdleProtection(v)
 		s.Snapshots.RecentYield = r.Snapshots.IsCrowded() && v.RecentToKeep() > 0 && !v.Schedule().IsOff()
 	})
@@ -164,11 +163,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project,
 	}
 	s.Snapshots.Garbage, s.Snapshots.RecentGarbage = r.Replicas.Waiting(), r.Replicas.RecentGarbage()
 	d.backups, d.damagedSnapshots = r.describeBackups(&s.Backups), r.Replicas.DamagedSnapshots()
-	if s.Coding.Chunks > 0 {
-		d.oldMounts = r.Mounts.WithoutShards()
-	}
 	s.Health, s.Reasons = d.judgeHealth()
-	s.Reasons = append(s.Reasons, r.checkOpenVolume()...)
 	hideUnconfirmedCounts(s)
 	return s
 }

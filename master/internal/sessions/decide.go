@@ -39,7 +39,6 @@ type waiterKinds struct {
 	anybody, others bool // a session is awake · a session other than the volume lease's holder is awake
 	locks           bool // a request waits for locks that sessions without a hello may hold
 	heard           bool // a session was heard just now, so the leader is not cut off
-	notes           bool // all masters support sleep notes
 }
 
 // totalsEntry is a session's entry in sessionTotals.
@@ -172,7 +171,7 @@ func (c *sessionTotals) popDue(now time.Time, due []*session) []*session {
 }
 
 func (t *Table) currentWaiters(now time.Time) waiterKinds {
-	return waiterKinds{anybody: len(t.awake) > 0, notes: t.Notes,
+	return waiterKinds{anybody: len(t.awake) > 0,
 		others: len(t.awake) > 1 || len(t.awake) == 1 && t.awake[0].sid != t.alone,
 		locks:  isRecent(now, t.locked), heard: t.outages.hearsAnybody(now)}
 }
@@ -244,8 +243,7 @@ func (t *Table) reasonToEnd(now time.Time, s *session, silent time.Duration) str
 		return "did not find the new leader while others wait"
 	case isRecent(now, s.locked) || !s.hello && t.waiting.locks:
 		return "silent while others wait for its locks"
-	case len(s.recalled) > len(s.unhurried) && t.waiting.anybody &&
-		!(t.Notes && s.forgets && t.owesOnlyReadLeases(s.sid)):
+	case len(s.recalled) > len(s.unhurried) && t.waiting.anybody && !t.canSleepInstead(s):
 		return "silent, or late with its leases, while others wait for those"
 	}
 	return ""
@@ -262,7 +260,7 @@ func (t *Table) grantVolumeLeaseIfAlone(now time.Time) []Action {
 	if to.is[working] {
 		others--
 	}
-	if others > 0 || t.are[owing] > 0 || t.are[ending] > 0 || !t.mayGetWriteLease(to) {
+	if others > 0 || t.are[owing] > 0 || t.are[ending] > 0 {
 		return nil
 	}
 	for ino := range to.leases {

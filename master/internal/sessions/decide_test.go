@@ -67,7 +67,7 @@ func applyEvent(t *Table, now time.Time, sid lcfs.SessionID, event int, dirs []l
 	switch {
 	case event < 3 && !t.Overdue(now, sid):
 		t.Hello(now, sid, t.number)
-		t.BeginWake(sid, write)
+		t.BeginWake(sid)
 		t.Claim(now, sid, nil)
 	case event < 7 && t.Admit(now, sid, nil):
 		defer t.Done(sid)
@@ -85,7 +85,6 @@ func applyEvent(t *Table, now time.Time, sid lcfs.SessionID, event int, dirs []l
 	case event == 10:
 		t.ForgetSession(sid)
 	case event == 11:
-		t.Notes = write
 		t.BeginSleep(now, sid)
 		t.FinishSleep(now, sid, dirs[0] > 1)
 	case event == 12:

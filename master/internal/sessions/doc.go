@@ -48,20 +48,10 @@
 //   - No turn refuses the repetition of a commit that is under way.
 //   - A mount that dies or lies holds inodes for maxTurn at most. Its next turn on them then goes
 //     to the back. After a firm turn for reading, its next such turns are advisory for as long.
-//   - An older mount gets only advisory turns, but these keep their place before later firm ones.
 //
 // A turn brings one change through. A far mount with many changes asks for a tenure (tenure.go): a
 // write lease despite the dispute, whose recall the leader delays by a second at most. All
 // invariants hold for that lease, so a directory with another mount's open file has no tenures.
-//
-// # Older mounts and projects
-//
-// A mount of an older release knows no borders of projects (RecordBorders). Under a write lease it
-// would answer a rename across a border at once, and the masters' refusal would lose a whole batch.
-// So once Table.Projects is set, such a mount gets neither a write lease as a gift nor the volume
-// lease, and sends each change by itself. It keeps the write leases that it has, and those on the
-// directories that it creates under them. These directories lie outside all projects for ever: a
-// project begins with a new directory of another mount, whose commit recalls the parent's lease.
 //
 // # Invariants
 //
@@ -121,10 +111,6 @@
 //     get one, it loses its read leases.
 //   - Files that the mount opened under leases, without telling the leader, are not in the note. If
 //     another mount removes them, they are gone.
-//   - An older mount that knows no sleep notes (Hello.forgets) keeps its read leases in the note.
-//     Its session ends when another session wants them.
-//   - An older master would stop at a sleep note. So the leader writes none until all masters
-//     support them (state.WithSnapshots); until then it waits for silent sessions or ends them.
 //
 // # Outages
 //

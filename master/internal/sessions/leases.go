@@ -281,7 +281,7 @@ func (s *session) noteRecallInBurst(now time.Time) bool {
 	return s.times == 0
 }
 
-// RecallAll recalls all leases of a session that has just said hello.
+// RecallAll recalls all leases of a session.
 func (t *Table) RecallAll(now time.Time, sid lcfs.SessionID) []Action {
 	return t.recallLeases(nil, now, sid, leaseChoice{}, false)
 }
@@ -331,7 +331,6 @@ func (t *Table) ReturnLeases(now time.Time, sid lcfs.SessionID, number uint64, d
 // Hello. Claim returns false if another session has a conflicting lease; the session must then end.
 func (t *Table) Claim(now time.Time, sid lcfs.SessionID, leases []Lease) bool {
 	s := t.sessions[sid]
-	s.gifts = true
 	for ino := range s.leases {
 		if ino != lcfs.WholeVolume { // Hello has handled the volume lease
 			t.dropLease(ino, sid)

@@ -57,7 +57,6 @@ type visit struct {
 type node struct {
 	sid        lcfs.SessionID
 	there      bool   // it has a session
-	older      bool   // it knows no projects
 	number     uint64 // of the lease on the whole volume
 	up, down   []message
 	leases     map[lcfs.Ino]bool // true: to write
@@ -95,8 +94,6 @@ func (w *world) tell(actions []Action) {
 			switch {
 			case a.Kind == End:
 				w.t.Fatalf("%+v", a)
-			case a.Kind == Grant && a.Write && m.older && w.table.Projects:
-				w.t.Fatalf("an older mount gets %+v", a)
 			case a.Kind == BeginTurn:
 				w.beginTurn(m, a)
 			case a.Kind == TurnOver:
@@ -249,8 +246,7 @@ func (w *world) comeAndGo(m *node) {
 	switch {
 	case !m.there:
 		w.table.Hello(w.now, m.sid, 0)
-		w.table.RecordBorders(m.sid, !m.older)
-		w.table.BeginWake(m.sid, true)
+		w.table.BeginWake(m.sid)
 		w.table.Claim(w.now, m.sid, nil)
 		m.there = true
 	case m.asked == nil && m.retry == 0 && len(m.up)+len(m.down)+len(m.journal)+len(m.returning) == 0 &&
@@ -340,7 +336,7 @@ func (w *world) work(m *node) {
 }
 
 // TestMountsSeeOneTruth lets mounts work at random under the decisions of the table. They come and
-// go, so that at times one is alone. In half of the runs, the first project appears meanwhile.
+// go, so that at times one is alone.
 func TestMountsSeeOneTruth(t *testing.T) {
 	t.Log("seed", *seed)
 	local, alone, firm := 0, 0, 0
@@ -349,14 +345,12 @@ func TestMountsSeeOneTruth(t *testing.T) {
 			told: map[lcfs.Ino]int{}, turns: map[*Turn]*modelTurn{},
 			slow: 1 + int(run%20), apart: 1 + int(run%7), wanted: map[[2]uint64]time.Time{}}
 		w.table = New(w.now, 1, nil)
-		w.table.Notes = true
 		for i := range 3 {
 			m := &node{sid: lcfs.SessionID{byte(i + 1)}, leases: map[lcfs.Ino]bool{}, known: map[lcfs.Ino]int{},
-				begun: map[lcfs.Ino]int{}, grantOf: map[lcfs.Ino]int{}, older: i == 0}
+				begun: map[lcfs.Ino]int{}, grantOf: map[lcfs.Ino]int{}}
 			w.mounts = append(w.mounts, m)
 		}
-		for step := range uint64(2000) {
-			w.table.Projects = step > 4*run
+		for range 2000 {
 			m := w.mounts[w.rnd.IntN(len(w.mounts))]
 			if !m.there || w.rnd.IntN(100) == 0 {
 				if w.rnd.IntN(50) == 0 || m.there {

@@ -21,7 +21,7 @@ func (t *Table) GiveLeases(now time.Time, v *Access, open func(lcfs.Ino, lcfs.Se
 	}
 	var given []lcfs.Ino
 	for _, ino := range v.dirs {
-		if t.canGrantLease(now, ino, v) && (!v.write || t.mayGetWriteLease(t.sessions[v.sid]) && !open(ino, v.sid)) {
+		if t.canGrantLease(now, ino, v) && (!v.write || !t.paused && !open(ino, v.sid)) {
 			t.grantLease(ino, v.sid, v.write)
 			if t.earnsTenure(now, ino, v) {
 				t.beginTenure(now, ino, v.tenure)
@@ -39,7 +39,7 @@ func (t *Table) GiveLeases(now time.Time, v *Access, open func(lcfs.Ino, lcfs.Se
 // its sleep note must list all that it has.
 func (t *Table) acceptsGifts(now time.Time, sid lcfs.SessionID) bool {
 	s := t.sessions[sid]
-	return s != nil && s.gifts && now.Sub(s.heard) < SilentLimit && t.alone == lcfs.SessionID{}
+	return s != nil && s.hello && now.Sub(s.heard) < SilentLimit && t.alone == lcfs.SessionID{}
 }
 
 // OfferLeases gives an admitted session read leases on those of dirs that no other session changes
@@ -98,7 +98,7 @@ func (s *session) keepsLease(ino lcfs.Ino) bool {
 // try them again after each change of the table. open is as for EndAccess.
 func (t *Table) UpgradeLeases(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino,
 	open func(lcfs.Ino, lcfs.SessionID) bool) (waiting []lcfs.Ino, actions []Action) {
-	if !t.Settled() || !t.acceptsGifts(now, sid) || !t.mayGetWriteLease(t.sessions[sid]) {
+	if !t.Settled() || !t.acceptsGifts(now, sid) || t.paused {
 		return nil, nil
 	}
 	free := &Access{sid: sid, write: true}
@@ -121,12 +121,10 @@ func (t *Table) UpgradeLeases(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino
 	return waiting, append(actions, t.GiveLeases(now, free, open)...)
 }
 
-// canRecallCheaply reports whether the readers of a directory are few and awake, and keep their
-// sessions if they fall asleep before they return their leases.
+// canRecallCheaply reports whether the readers of a directory are few and awake.
 func (t *Table) canRecallCheaply(now time.Time, readers []leaseHolder) bool {
-	return len(readers) <= 1+fewReaders && t.Notes && !slices.ContainsFunc(readers, func(h leaseHolder) bool {
-		return t.Silent(now, h.sid) || !t.sessions[h.sid].forgets
-	})
+	isSilent := func(h leaseHolder) bool { return t.Silent(now, h.sid) }
+	return len(readers) <= 1+fewReaders && !slices.ContainsFunc(readers, isSilent)
 }
 
 // RecallUnused recalls leases that their holder does not need. A mount cannot return a lease

@@ -22,10 +22,9 @@ var guessedDirs = []lcfs.Ino{1}
 func newGuessTable() *guessTable {
 	g := &guessTable{now: time.Unix(1000, 0)}
 	g.Table = New(g.now, term, nil)
-	g.Notes = true
 	for _, name := range strings.Split("abcdef", "") {
 		g.Hello(g.now, sid(name), 0)
-		g.BeginWake(sid(name), true)
+		g.BeginWake(sid(name))
 		g.Claim(g.now, sid(name), nil)
 	}
 	return g
@@ -63,12 +62,6 @@ func (g *guessTable) playEvent(who lcfs.SessionID, what string) {
 		g.open = true
 	case "silent":
 		g.sessions[who].heard = g.now.Add(-SilentLimit)
-	case "sleepless":
-		g.BeginWake(who, false)
-	case "noteless":
-		g.Notes = false
-	case "borderless":
-		g.Projects = true
 	case "unheard":
 		g.addSession(who, g.now)
 	case "alone":
@@ -142,24 +135,21 @@ func TestUpgradeLeases(t *testing.T) {
 	checkGuesses(t, func(g *guessTable) ([]lcfs.Ino, []Action) {
 		return g.UpgradeLeases(g.now, sid("a"), []lcfs.Ino{1, 1}, g.isOpen)
 	}, map[string]string{
-		"a:reads":               "a:write",
-		"abcde:reads":           "listed b:recall c:recall d:recall e:recall",
-		"ab:reads a:upgrades":   "listed",
-		"":                      "",
-		"a:writes":              "",
-		"b:writes":              "",
-		"bc:reads":              "",
-		"abcdef:reads":          "",
-		"a:reads b:reading":     "",
-		"ab:reads a:unused":     "",
-		"ab:reads b:upgrades":   "",
-		"ab:reads b:opens":      "",
-		"ab:reads b:silent":     "",
-		"ab:reads b:sleepless":  "",
-		"ab:reads b:noteless":   "",
-		"ab:reads a:borderless": "",
-		"a:reads a:silent":      "",
-		"a:reads z:unheard":     "",
+		"a:reads":             "a:write",
+		"abcde:reads":         "listed b:recall c:recall d:recall e:recall",
+		"ab:reads a:upgrades": "listed",
+		"":                    "",
+		"a:writes":            "",
+		"b:writes":            "",
+		"bc:reads":            "",
+		"abcdef:reads":        "",
+		"a:reads b:reading":   "",
+		"ab:reads a:unused":   "",
+		"ab:reads b:upgrades": "",
+		"ab:reads b:opens":    "",
+		"ab:reads b:silent":   "",
+		"a:reads a:silent":    "",
+		"a:reads z:unheard":   "",
 
 		"ab:reads a:upgrades b:returns":              "a:write",
 		"ab:reads a:upgrades b:opens b:returns":      "",
@@ -170,7 +160,7 @@ func TestUpgradeLeases(t *testing.T) {
 func TestRecallUnused(t *testing.T) {
 	checkGuesses(t, func(g *guessTable) ([]lcfs.Ino, []Action) {
 		actions := g.RecallUnused(g.now, sid("a"), []lcfs.Ino{lcfs.WholeVolume, 1})
-		if !g.owesOnlyReadLeases(sid("a")) {
+		if !g.canSleepInstead(g.sessions[sid("a")]) {
 			t.Error("the session ends if it falls asleep now")
 		}
 		return nil, actions

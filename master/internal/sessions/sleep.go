@@ -12,18 +12,17 @@ const noteAfter = 3 * SilentLimit / 2
 
 // sleepState is the state of a session's sleep note.
 type sleepState struct {
-	forgets bool // the mount drops its read leases when a welcome says so
 	// when a note was last requested; zero if none was since the session's hello
 	noted  time.Time
+	failed bool // the log has refused that note
 	logged bool // the log may have a note
 	asleep bool // the log has a note, and the session has not said hello since
 }
 
 // SleepNote lists the leases that a sleeping session keeps.
 type SleepNote struct {
-	Lease   uint64  // the number of the volume lease; 0 if none
-	Leases  []Lease // on directories
-	Forgets bool    // the read leases have ended and are not listed
+	Lease uint64     // the number of the volume lease; 0 if none
+	Write []lcfs.Ino // the directories of its write leases
 }
 
 // BeginSleep returns the sleep note of a session, after a Sleep action. ok is false if the session
@@ -33,14 +32,14 @@ func (t *Table) BeginSleep(now time.Time, sid lcfs.SessionID) (had SleepNote, ok
 	if s == nil || !s.hello || s.asleep || now.Sub(s.heard) < SilentLimit {
 		return had, false
 	}
-	s.noted, s.logged, had.Forgets = now, true, s.forgets
+	s.noted, s.logged = now, true
 	if t.alone == sid {
 		had.Lease = t.number
 		return had, true
 	}
 	for ino := range s.leases {
-		if write := t.hasWriteLease(ino, sid); write || !s.forgets {
-			had.Leases = append(had.Leases, Lease{Dir: ino, Write: write})
+		if t.hasWriteLease(ino, sid) {
+			had.Write = append(had.Write, ino)
 		}
 	}
 	return had, true
@@ -53,13 +52,13 @@ func (t *Table) FinishSleep(made time.Time, sid lcfs.SessionID, logged bool) {
 	switch {
 	case s == nil || s.noted != made:
 	case !logged:
-		s.forgets = false // the session ends if it blocks another
+		s.failed = true // the session ends if it blocks another
 		t.updateSession(s)
 	default:
-		s.asleep = true
+		s.asleep, s.failed = true, false
 		t.updateSession(s)
 		for ino := range s.leases {
-			if s.forgets && !t.hasWriteLease(ino, sid) {
+			if !t.hasWriteLease(ino, sid) {
 				t.dropLease(ino, sid)
 			}
 		}
@@ -70,23 +69,23 @@ func (t *Table) FinishSleep(made time.Time, sid lcfs.SessionID, logged bool) {
 // replaces the session's hello; the mount is known to trust none of its leases.
 func (t *Table) AddSleeper(now time.Time, sid lcfs.SessionID, had SleepNote) {
 	s := t.addSession(sid, now.Add(-SilentLimit))
-	s.hello, s.sleepState = true, sleepState{forgets: had.Forgets, noted: now, logged: true, asleep: true}
+	s.hello, s.sleepState = true, sleepState{noted: now, logged: true, asleep: true}
 	t.updateSession(s)
 	if had.Lease != 0 {
 		t.grantVolumeLease(sid, had.Lease)
 	}
-	for _, l := range had.Leases {
-		t.grantLease(l.Dir, sid, l.Write)
+	for _, ino := range had.Write {
+		t.grantLease(ino, sid, true)
 	}
 }
 
 // BeginWake ends a session's sleep; call it after Hello. slept says that the session's read leases
 // have ended. logged says that the caller must remove the note from the log and call FinishWake
 // before it welcomes the mount.
-func (t *Table) BeginWake(sid lcfs.SessionID, forgets bool) (slept, logged bool) {
+func (t *Table) BeginWake(sid lcfs.SessionID) (slept, logged bool) {
 	s := t.sessions[sid]
-	slept, logged = s.asleep && s.forgets, s.logged
-	s.sleepState = sleepState{forgets: forgets, logged: logged}
+	slept, logged = s.asleep, s.logged
+	s.sleepState = sleepState{logged: logged}
 	return slept, logged
 }
 
@@ -97,16 +96,15 @@ func (t *Table) FinishWake(sid lcfs.SessionID) {
 	}
 }
 
-// owesOnlyReadLeases reports whether all leases that a session has to return in time are read
-// leases.
-func (t *Table) owesOnlyReadLeases(sid lcfs.SessionID) bool {
-	s := t.sessions[sid]
+// canSleepInstead reports whether a sleep note would end all leases that a session has to return in
+// time, so that the session need not end.
+func (t *Table) canSleepInstead(s *session) bool {
 	for ino := range s.recalled {
-		if s.hasRecallDeadline(ino) && t.hasWriteLease(ino, sid) {
+		if s.hasRecallDeadline(ino) && t.hasWriteLease(ino, s.sid) {
 			return false
 		}
 	}
-	return true
+	return !s.failed
 }
 
 // hasWriteLease reports whether a session has a write lease on a directory.

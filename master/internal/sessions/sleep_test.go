@@ -12,13 +12,12 @@ var sleeper, worker = lcfs.SessionID{'a'}, lcfs.SessionID{'b'}
 
 // newSleeperTable returns a table in which the sleeper has a lease to read on directory 1 and one
 // to write on 2, and has been silent for so long.
-func newSleeperTable(silent time.Duration, notes bool) (*Table, time.Time) {
+func newSleeperTable(silent time.Duration) (*Table, time.Time) {
 	now := time.Unix(1000, 0)
 	t := New(now, 7, nil)
-	t.Notes = notes
 	for _, sid := range []lcfs.SessionID{sleeper, worker} {
 		t.Hello(now, sid, 0)
-		t.BeginWake(sid, true)
+		t.BeginWake(sid)
 		t.Claim(now, sid, nil)
 	}
 	for dir, write := range map[lcfs.Ino]bool{1: false, 2: true} {
@@ -55,10 +54,10 @@ func canAccess(tab *Table, now time.Time, write bool, dir lcfs.Ino) bool {
 // TestSleeperIsNoted: what others want to change they need not wait for, and the next leader waits
 // for nobody.
 func TestSleeperIsNoted(t *testing.T) {
-	tab, now := newSleeperTable(noteAfter, true)
+	tab, now := newSleeperTable(noteAfter)
 	expectActions(t, tab, now, Sleep)
 	had, ok := tab.BeginSleep(now, sleeper)
-	if want := []Lease{{Dir: 2, Write: true}}; !ok || !slices.Equal(had.Leases, want) || !had.Forgets {
+	if !ok || !slices.Equal(had.Write, []lcfs.Ino{2}) {
 		t.Fatalf("to be noted: %+v, %v", had, ok)
 	}
 	if canAccess(tab, now, true, 1) {
@@ -82,7 +81,7 @@ func TestSleeperIsNoted(t *testing.T) {
 		}
 		expectActions(t, tab, now, End)
 		tab.Hello(now, sleeper, 0)
-		if slept, logged := tab.BeginWake(sleeper, true); !slept || !logged {
+		if slept, logged := tab.BeginWake(sleeper); !slept || !logged {
 			t.Errorf("it comes back: slept %v, logged %v", slept, logged)
 		}
 	}
@@ -90,11 +89,11 @@ func TestSleeperIsNoted(t *testing.T) {
 
 // TestBackWhileNoted: a note that comes too late takes nothing away.
 func TestBackWhileNoted(t *testing.T) {
-	tab, now := newSleeperTable(noteAfter, true)
+	tab, now := newSleeperTable(noteAfter)
 	expectActions(t, tab, now, Sleep)
 	tab.BeginSleep(now, sleeper)
 	tab.Hello(now, sleeper, 0)
-	if slept, logged := tab.BeginWake(sleeper, true); slept || !logged {
+	if slept, logged := tab.BeginWake(sleeper); slept || !logged {
 		t.Errorf("slept %v, logged %v", slept, logged)
 	}
 	tab.FinishSleep(now, sleeper, true)
@@ -110,7 +109,7 @@ func TestBackWhileNoted(t *testing.T) {
 // comes with that would stand in the way of others for an hour: the log has a note already,
 // and nobody can give it back.
 func TestNoGiftAsleep(t *testing.T) {
-	tab, now := newSleeperTable(noteAfter, true)
+	tab, now := newSleeperTable(noteAfter)
 	v, _ := tab.BeginAccess(now, sleeper, false, []lcfs.Ino{3})
 	expectActions(t, tab, now, Sleep)
 	tab.BeginSleep(now, sleeper)
@@ -121,28 +120,21 @@ func TestNoGiftAsleep(t *testing.T) {
 	}
 }
 
-// TestSleeperInTheWay: as long as some master does not understand notes, or if none can be made, a
-// session ends where it would sleep.
+// TestSleeperInTheWay: if no note can be made, a session ends where it would sleep.
 func TestSleeperInTheWay(t *testing.T) {
-	for _, notes := range []bool{true, false} {
-		tab, now := newSleeperTable(SilentLimit, notes)
-		expectActions(t, tab, now)
-		canAccess(tab, now, true, 1)
-		if !notes {
-			expectActions(t, tab, now, End)
-			continue
-		}
-		expectActions(t, tab, now, Sleep)
-		tab.BeginSleep(now, sleeper)
-		tab.FinishSleep(now, sleeper, false)
-		expectActions(t, tab, now, End)
-	}
+	tab, now := newSleeperTable(SilentLimit)
+	expectActions(t, tab, now)
+	canAccess(tab, now, true, 1)
+	expectActions(t, tab, now, Sleep)
+	tab.BeginSleep(now, sleeper)
+	tab.FinishSleep(now, sleeper, false)
+	expectActions(t, tab, now, End)
 }
 
 // TestNotAloneBesideLeases: while a session that sleeps has a lease to write, nobody gets that on
 // the whole volume, though nobody else is awake.
 func TestNotAloneBesideLeases(t *testing.T) {
-	tab, now := newSleeperTable(noteAfter, true)
+	tab, now := newSleeperTable(noteAfter)
 	granted := func() bool {
 		return slices.ContainsFunc(tab.Decide(now), func(a Action) bool { return a.Kind == Grant && a.SID == worker })
 	}
@@ -188,7 +180,7 @@ func TestSleeperKeepsWhatNobodyWaitsFor(t *testing.T) {
 
 // TestPatientRecall: upkeep recalls a write lease, but only another request can end its holder.
 func TestPatientRecall(t *testing.T) {
-	tab, now := newSleeperTable(time.Second, true)
+	tab, now := newSleeperTable(time.Second)
 	if v, recalls := tab.BeginPatientAccess(now, worker, true, []lcfs.Ino{2}); v != nil || len(recalls) != 1 {
 		t.Fatalf("access %v, recalls %v", v, recalls)
 	}

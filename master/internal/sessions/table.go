@@ -53,8 +53,6 @@ type session struct {
 	turnState
 	totalsEntry
 
-	gifts    bool // the mount accepts directory leases
-	borders  bool // the mount knows the borders of projects
 	leases   map[lcfs.Ino]struct{}
 	recalled map[lcfs.Ino]time.Time // the leases that it has yet to return, with the time of the recall
 	// the recalled write leases that only patient requests have wanted; these have no deadline
@@ -83,11 +81,8 @@ func (t *Table) addSession(sid lcfs.SessionID, heard time.Time) *session {
 type Table struct {
 	sessions map[lcfs.SessionID]*session
 	sessionTotals
-	Notes bool // all masters support sleep notes
-	// Projects says that a project exists, or may soon. It stays true for the rest of the term.
-	Projects bool
-	retry    bool // see Retry
-	woken    bool // a silent session has been heard again; see Retry
+	retry bool // see Retry
+	woken bool // a silent session has been heard again; see Retry
 
 	dirs     map[lcfs.Ino]*directory
 	disputes disputes
@@ -136,13 +131,6 @@ func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept boo
 	t.updateSession(s)
 	return kept
 }
-
-// RecordBorders records whether a session's mount knows the borders of projects. Call it after
-// Hello.
-func (t *Table) RecordBorders(sid lcfs.SessionID, knows bool) { t.sessions[sid].borders = knows }
-
-// mayGetWriteLease reports whether a session may get a write lease.
-func (t *Table) mayGetWriteLease(s *session) bool { return (s.borders || !t.Projects) && !t.paused }
 
 // grantVolumeLease gives the volume lease to a session.
 func (t *Table) grantVolumeLease(sid lcfs.SessionID, number uint64) {

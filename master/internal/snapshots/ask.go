@@ -33,14 +33,10 @@ const (
 // those of the mounts in without, which did not flush in time.
 //
 // Kinds: Exist; Invalid, the name is impossible or misleading; Limit, there are too many snapshots;
-// NotFound, there is no volume yet; Unsupported, a master is of an older release; NotPermitted, the
-// volume's snapshots are off.
+// NotFound, there is no volume yet; NotPermitted, the volume's snapshots are off.
 func (m *Manager) Take(ctx context.Context, by Taker, scope state.Scope,
 	name string) (taken *wire.Snapshot, without []string, err error) {
 	if err := m.checkMayTake(by, scope, name); err != nil {
-		return nil, nil, err
-	}
-	if err := m.checkVersion(); err != nil {
 		return nil, nil, err
 	}
 	without = m.Flush(ctx, scope)
@@ -139,16 +135,13 @@ func checkName(name string) error {
 
 // takeSnapshot proposes a snapshot. An unnamed snapshot is named after the time.
 func (m *Manager) takeSnapshot(wish state.TakeSnapshot, now time.Time) (s state.Snapshot, err error) {
-	if err := m.checkVersion(); err != nil {
-		return s, err
-	}
 	scope := m.widenScope(wish.Scope)
 	return m.takeNamed(cmp.Or(wish.Name, now.Format(byTime)), wish.Name == "", scope, func(name string) state.Command {
 		return &state.TakeSnapshot{Name: name, Scheduled: wish.Scheduled, Scope: scope}
 	})
 }
 
-// widenScope returns the scope for a command: an older master may know only AllVolumes.
+// widenScope returns the scope for a command: a cluster with one volume stores AllVolumes.
 func (m *Manager) widenScope(scope state.Scope) state.Scope {
 	m.Term.View(func(v *state.View) {
 		if !v.KnowsScopes() {
@@ -190,16 +183,6 @@ func (m *Manager) logChange(what string, s state.Snapshot) {
 		level = slog.LevelDebug
 	}
 	m.log.Log(context.Background(), level, what, "name", m.qualifiedName(s), "by_itself", s.Scheduled || s.Recent)
-}
-
-// checkVersion returns an error unless all masters support the snapshot commands. An older master
-// would stop at them.
-func (m *Manager) checkVersion() error {
-	if m.Term.ClusterReaches(state.WithSnapshots) {
-		return nil
-	}
-	return lcfs.Errorf("take snapshot", lcfs.Unsupported,
-		"a master runs lcfs 0.1, or has not answered since this leader was elected")
 }
 
 func (m *Manager) qualifiedName(s state.Snapshot) (name string) {

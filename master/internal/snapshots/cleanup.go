@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"lcfs/master/internal/state"
-	"lcfs/pkg/lcfs"
 	"lcfs/pkg/units"
 )
 
@@ -18,12 +17,9 @@ func expiryOf(cleanUp state.Snapshot) time.Time { return time.Unix(0, cleanUp.Ta
 
 // TakeCleanUp takes the snapshot that keeps the files which a clean-up removes. Call Flush first.
 // Neither full disks nor a volume's limit of bytes refuse it, as a clean-up is the first step to
-// more room. Kinds: Limit, Unsupported, NotPermitted.
+// more room. Kinds: Limit, NotPermitted.
 func (m *Manager) TakeCleanUp(scope state.Scope) (name string, err error) {
 	const op = "take the snapshot of a clean-up"
-	if !m.Term.ClusterReaches(state.WithRecent) {
-		return "", lcfs.Errorf(op, lcfs.Unsupported, "a master runs lcfs 0.5 or older, or does not answer")
-	}
 	m.requests.Lock()
 	defer m.requests.Unlock()
 	if err := m.checkScope(op, scope); err != nil {

@@ -33,7 +33,7 @@
 //     their own (limits.go), so they take neither from the operator nor from the schedule.
 //   - A further volume whose bytes in snapshots exceed its limit takes no snapshot. The limit drops
 //     none, and refuses none of the operator or the schedule. It is an option in the state, so it
-//     outlasts a leader and a restore; a leader of 0.4 ignores it. Snapshots grow after they are
+//     outlasts a leader and a restore. Snapshots grow after they are
 //     taken, so the limit is no bound: the shares of package replicas protect the other volumes.
 //
 // # Goroutines and locks

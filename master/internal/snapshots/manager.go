@@ -15,9 +15,8 @@ import (
 )
 
 const (
-	lookEvery = time.Second
-	// pause of the schedule after a failure, as when a master is of an older release
-	againAfter = time.Minute
+	lookEvery  = time.Second
+	againAfter = time.Minute // pause of the schedule after a failure
 )
 
 // Config holds the parts of the leader that a Manager needs.

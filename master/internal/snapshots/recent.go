@@ -35,7 +35,7 @@ func (m *Manager) readRecentWish() (w recentWish) {
 	m.Term.View(func(v *state.View) {
 		all := v.Snapshots()
 		w.keep, w.recent = v.RecentToKeep(), selectRecent(all)
-		w.isOn = w.keep > 0 && !v.Schedule().IsOff() && v.ClusterVersion() >= state.WithRecent
+		w.isOn = w.keep > 0 && !v.Schedule().IsOff()
 		// Other snapshots may go at any moment, so they spare no recent one.
 		bases := append(selectScheduled(all), w.recent...)
 		if n := len(bases); n > 0 {

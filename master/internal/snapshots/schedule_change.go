@@ -48,9 +48,6 @@ func (m *Manager) SetSchedule(values map[string]string) error {
 	if err != nil {
 		return err
 	}
-	if err := m.checkVersion(); err != nil {
-		return err
-	}
 	commands := []state.Command{&state.SetSchedule{Schedule: s}}
 	switch { // a schedule that is off has its numbers, even if the term ends in between
 	case s.IsOff() && !old.IsOff():

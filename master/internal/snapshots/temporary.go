@@ -30,14 +30,10 @@ func ownerOf(s state.Snapshot) (sid lcfs.SessionID) {
 
 // TakeTemporary takes a snapshot that belongs to a session, and drops the session's earlier one
 // with this tag. Call Flush first. It does nothing once ctx has ended: the mount may have repeated
-// the request on its next stream, and may be reading that snapshot. Kinds: Limit, Unsupported,
-// NotPermitted.
+// the request on its next stream, and may be reading that snapshot. Kinds: Limit, NotPermitted.
 func (m *Manager) TakeTemporary(ctx context.Context, scope state.Scope, sid lcfs.SessionID,
 	tag uint64) (name string, err error) {
 	const op = "take a temporary snapshot"
-	if err := m.checkVersion(); err != nil {
-		return "", err
-	}
 	m.requests.Lock()
 	defer m.requests.Unlock()
 	if err := ctx.Err(); err != nil {

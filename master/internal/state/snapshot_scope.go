@@ -39,7 +39,7 @@ func scopeField(c *codec, s *Scope) {
 }
 
 // KnowsScopes reports whether TakeSnapshot may have another scope than AllVolumes. That is so once
-// a further volume has been created, because no older master is left then.
+// a further volume has been created.
 func (v *View) KnowsScopes() bool { return v.r.m.totals.format >= volumeFormat }
 
 // Within returns the view of the volumes in a scope.

@@ -6,15 +6,15 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// ClusterVersion says which commands the log may contain. A master stops at a command that it does
-// not know, so the leader raises the version only when every master supports the new one. The
-// version never falls. Its value, in the log and on the wire, is the greatest kind of command that
-// it includes.
+// ClusterVersion says which commands the log may contain, and how they take effect. A master stops
+// at a command that it does not know, so a release may raise the version only as far as all masters
+// that work beside it can follow. The version never falls. Its value, in the log and on the wire,
+// is the greatest kind of command that it includes.
 type ClusterVersion uint8
 
 // The cluster versions. Each includes those before it. A new command needs a new version here.
 const (
-	// Baseline is the version of a new cluster, and of one with a master of lcfs 0.1.
+	// Baseline is the version with which each log begins (lcfs 0.1).
 	Baseline = ClusterVersion(kindBeginIncarnation)
 	// WithSnapshots adds notes of silent sessions, last mounts, replaced secrets, snapshots,
 	// options, events, Sweep and FreeOrphans (lcfs 0.2).
@@ -54,8 +54,7 @@ func RaiseTo(to ClusterVersion) Command {
 	return &RaiseClusterVersion{to}
 }
 
-// ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it
-// asks no other master.
+// ClusterVersion returns the version that the log has recorded.
 func (v *View) ClusterVersion() ClusterVersion { return v.r.clusterVersion() }
 
 func (r *reader) clusterVersion() ClusterVersion {

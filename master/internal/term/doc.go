@@ -2,7 +2,6 @@
 // log, the clock, the secrets, and the goroutines that end with the term.
 //
 // The package caches the cluster's settings (Cluster); code that changes them calls ReadCluster. It
-// also raises the cluster version, and answers whether the cluster has a version (version.go). It
 // stores the names of the servers' machines (hosts.go), and notices when the process has stood
 // still (stall.go) or its clock is ahead (clock.go). The leader's other knowledge is in the
 // packages that import this one.
@@ -10,8 +9,7 @@
 // # Goroutines and locks
 //
 // Every goroutine that Go starts must heed Done, and ends before Stop returns. Term.mu guards only
-// the flag that the term is over, hosts.mu and witnesses.mu only their own fields, and only
-// ClusterReaches waits for Term.raising. Any method may be called under any lock, except View,
-// Propose, ClusterAtLeast, ClusterReaches, RaiseVersion, StoreHosts and the function that Submit
-// returns: these wait for the state, the log or other masters.
+// the flag that the term is over, and hosts.mu and witnesses.mu only their own fields. Any method
+// may be called under any lock, except View, Propose, StoreHosts and the function that Submit
+// returns: these wait for the state or the log.
 package term

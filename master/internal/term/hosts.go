@@ -21,8 +21,7 @@ type hosts struct {
 }
 
 // NoteHost takes the name that a server gives for its machine. StoreHosts puts the name into the
-// state, so that later leaders can name the machine of a dead server. An older server gives "",
-// which changes nothing.
+// state, so that later leaders can name the machine of a dead server. "" changes nothing.
 func (t *Term) NoteHost(id lcfs.ServerID, host string) {
 	h := &t.hosts
 	h.mu.Lock()
@@ -39,17 +38,13 @@ func (t *Term) Hosts() map[lcfs.ServerID]string {
 	return maps.Clone(t.hosts.byID)
 }
 
-// StoreHosts puts new names of machines into the state, until the term ends. The names wait while a
-// master of the first release runs.
+// StoreHosts puts new names of machines into the state, until the term ends.
 func (t *Term) StoreHosts() {
 	h := &t.hosts
 	for t.Sleep(storeHostsEvery) {
 		h.mu.Lock()
 		unstored := maps.Clone(h.unstored)
 		h.mu.Unlock()
-		if len(unstored) == 0 || t.clusterVersion() < state.WithSnapshots {
-			continue
-		}
 		for id, host := range unstored {
 			if err := t.storeHost(id, host); err != nil {
 				t.Log.Debug("the name of a machine is not stored", "server", id, "err", err)

@@ -34,8 +34,6 @@ type Config struct {
 	Clock   func() time.Time // the clock by which credentials expire
 	Secrets func() *secrets.Secrets
 	Masters func() []string // the addresses of all masters, this one first
-	// Ask asks another master for the highest cluster version that it supports.
-	Ask     func(context.Context, lcfs.ServerID) (*wire.UnderstandsReply, error)
 	Streams *sync.WaitGroup // counts the goroutines of streams, which may outlive the term
 }
 
@@ -51,8 +49,6 @@ type Term struct {
 	// the last result of Position; nil at first
 	position atomic.Pointer[wire.LogPosition]
 	work     chan struct{}
-	raising  wait.Mutex                    // held by RaiseVersion
-	older    atomic.Pointer[lcfs.ServerID] // see OlderMaster
 	hosts    hosts
 	stalls   wait.Stopwatch
 

@@ -1,3 +1,3 @@
-// Package oldkeys makes the keyrings of volumes that a release up to 0.4 has created. Such a volume
-// is open: it serves the mounts of 0.1, and the tests that pose as one.
+// Package oldkeys makes the keyrings of volumes that a release up to 0.4 has created. Masters of
+// 0.6 serve a client without a key in such a volume.
 package oldkeys

@@ -37,7 +37,7 @@ interrupted, run it again to resume. Run this on a master.`,
 		Example: "  lcfs authority replace\n  lcfs authority replace --force --json", Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const what, again = "replace the authority",
-				"run the command again to resume; --force leaves out the servers and mounts that it waits for, such as mounts of lcfs 0.1"
+				"run the command again to resume; --force leaves out the servers and mounts that it waits for"
 			c, done, err := a.DialLocal()
 			if err != nil {
 				return err
@@ -63,8 +63,6 @@ interrupted, run it again to resume. Run this on a master.`,
 					return cli.Fail(what, err, again)
 				case lcfs.KindOf(err) == lcfs.Invalid:
 					return cli.Fail(what, err, "start or remove these servers and mounts, or leave them out with --force")
-				case lcfs.KindOf(err) == lcfs.VersionMismatch:
-					return cli.Fail(what, err, "bring all masters to this version first")
 				case err != nil:
 					return cli.Fail(what, err, "")
 				case p.Done && asJSON:

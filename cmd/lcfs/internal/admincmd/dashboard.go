@@ -47,8 +47,7 @@ For a local volume, the command prints such a link for this machine alone. That 
 			switch {
 			case r.Link == "" && r.Here == "":
 				return &cli.Failure{What: "find the page", Why: "this master serves no page", Status: cli.ExitFailure,
-					Cause: lcfs.NotFound, Remedy: "use 'lcfs status', or start the master with --http 127.0.0.1:9402; " +
-						"a local volume has a page once its mount runs lcfs 0.4"}
+					Cause: lcfs.NotFound, Remedy: "use 'lcfs status', or start the master with --http 127.0.0.1:9402"}
 			case asJSON:
 				return cli.PrintJSON(cmd.OutOrStdout(), describeDashboard(r))
 			}

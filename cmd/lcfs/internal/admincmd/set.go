@@ -3,7 +3,6 @@ package admincmd
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -58,8 +57,6 @@ func setCommand() *cobra.Command {
 				cli.PrintSuccess(cmd, "The cluster now has %s.", formatAssignments(values))
 				announceCoding(ctx, cmd.OutOrStdout(), c, values, r.Values)
 				return nil
-			case len(r.Values) == 0:
-				return cli.Fail("show the settings", errors.New("the master runs lcfs 0.1"), "run this version of lcfs on it")
 			}
 			t := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
 			for _, s := range clustersetting.All {
@@ -145,9 +142,6 @@ func explainRefusedSettings(cmd *cobra.Command, values map[string]string, err er
 	if lcfs.KindOf(err) == lcfs.Invalid {
 		return &cli.Failure{What: "change settings", Why: cli.Reason(err), Status: cli.ExitUsage, Cause: err,
 			Remedy: cmp.Or(settings.SuggestAssignment(cmd, values, settings.OfCluster), remedy)}
-	}
-	if lcfs.KindOf(err) == lcfs.VersionMismatch {
-		remedy = "run this version of lcfs on all masters; 'lcfs status' shows which ones answer"
 	}
 	return cli.Fail("change settings", err, remedy)
 }

@@ -83,11 +83,10 @@ is deleted or overwritten keeps using space. On a master, the snapshot includes 
 }
 
 var snapshotRemedies = map[lcfs.Kind]string{
-	lcfs.Exist:       "choose another name, or none to get the time",
-	lcfs.Invalid:     "choose another name",
-	lcfs.Limit:       "delete some with 'lcfs snapshot delete'",
-	lcfs.NotFound:    "'lcfs snapshot list' shows the snapshots",
-	lcfs.Unsupported: "run the same version of lcfs on all masters, and try again once they have run for some seconds",
+	lcfs.Exist:    "choose another name, or none to get the time",
+	lcfs.Invalid:  "choose another name",
+	lcfs.Limit:    "delete some with 'lcfs snapshot delete'",
+	lcfs.NotFound: "'lcfs snapshot list' shows the snapshots",
 }
 
 // snapshot is the JSON form of a snapshot.

@@ -62,7 +62,7 @@ terminal. 'lcfs set protect=7d' keeps all snapshots of 7 days, even on full disk
 // printSchedule keeps the one line on stdout that scripts read, and says the rest on stderr.
 func printSchedule(cmd *cobra.Command, s map[string]string, asJSON bool) error {
 	count := func(key string) uint32 {
-		n, _ := strconv.ParseUint(s[key], 10, 32) // a leader of 0.5 has no recent snapshots
+		n, _ := strconv.ParseUint(s[key], 10, 32) // the leader has written the number
 		return uint32(n)
 	}
 	rule := retention.Rule{Hourly: count("hourly"), Daily: count("daily"), Weekly: count("weekly")}
@@ -145,13 +145,10 @@ func addEarlierNumbers(values map[string]string, old *wire.ListSnapshotsReply) {
 
 func explainRefusedSchedule(cmd *cobra.Command, values map[string]string, err error) error {
 	const what = "change the schedule"
-	switch lcfs.KindOf(err) {
-	case lcfs.Invalid:
+	if lcfs.KindOf(err) == lcfs.Invalid {
 		meant := settings.SuggestAssignment(cmd, values, settings.OfSchedule)
 		return &cli.Failure{What: what, Why: cli.Reason(err), Status: cli.ExitUsage, Cause: err,
 			Remedy: cmp.Or(meant, "see 'lcfs snapshot schedule --help'")}
-	case lcfs.Unsupported:
-		return cli.Fail(what, err, snapshotRemedies[lcfs.Unsupported])
 	}
 	return cli.Fail(what, err, "")
 }
@@ -178,12 +175,11 @@ func confirmSchedule(cmd *cobra.Command, c wire.AdminClient, values map[string]s
 		falls := err == nil && n >= 0 && n < before
 		fewer, off = fewer || falls, off && cmp.Or(values[key], old.Schedule[key]) == "0"
 	}
-	starts := hasSnapshotsToKeep(values) && !hasSnapshotsToKeep(old.Schedule)
 	var risks []string
 	switch {
 	case fewer && off:
 		risks = append(risks, "The masters will take no more snapshots, so later work cannot be brought back.")
-	case fewer || starts && old.Doomed == nil: // a leader of 0.4 does not count
+	case fewer:
 		risks = append(risks, "The masters will keep no scheduled snapshots beyond the new numbers.")
 	}
 	return confirmRetention(cmd, old.GetDoomed(), risks)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lcfs/internal/version"
+	"lcfs/pkg/version"
 )
 
 // SetVersion passes on the version that the linker has given to package main, or "". Call it first.

@@ -42,7 +42,7 @@ func (s session) openRoot(cmd *cobra.Command, snapshot string) (*fs.Root, error)
 }
 
 // chooseSnapshot returns the name of a snapshot. Unlike in restore-files, each name wins over a
-// time, as scripts for 0.5 rely on that.
+// time.
 func (s session) chooseSnapshot(cmd *cobra.Command, text string) (string, error) {
 	w := when.UpTo(text, time.Now())
 	found, err := s.Snapshot(s.calls, text)

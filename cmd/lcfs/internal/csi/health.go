@@ -65,7 +65,7 @@ func (n *node) await(ctx context.Context, outcome string, work func() error) err
 	go func() { done <- work() }()
 	findTrouble := func(patience time.Duration) error {
 		err := checkHealth(&n.checks, n.store.dir, patience)
-		if err == nil || lcfs.KindOf(err) == lcfs.Unsupported || err == errSilent && patience == glance {
+		if err == nil || err == errSilent && patience == glance {
 			return nil
 		}
 		return fmt.Errorf("%s: lcfs on the node %s: %w", outcome, n.id, err)
@@ -93,13 +93,8 @@ func (n *node) await(ctx context.Context, outcome string, work func() error) err
 // get it from this mount. A container may have written through a read-only target, too.
 func (n *node) flushTarget(t target) error {
 	err := fs.FlushMount(t.path)
-	isOld := lcfs.KindOf(err) == lcfs.Unsupported
-	if isOld { // an upgrade does not replace the mount
-		err = fs.SyncAll(t.path)
-	}
-	// SyncAll fails for ever after any lost write in the mount, so its error must not keep a pod.
-	if err != nil && (isOld || isDead(err)) {
-		n.log.Warn("the mount has ended or has lost a write, so the volume may lack its last changes", "target", t.path,
+	if err != nil && isDead(err) {
+		n.log.Warn("the mount has ended, so the volume may lack its last changes", "target", t.path,
 			"err", err)
 	} else if err != nil {
 		return fmt.Errorf("the volume stays until the servers have its data: %w", err)

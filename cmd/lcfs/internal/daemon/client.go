@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 )
 
@@ -141,7 +142,7 @@ func firstOrNil(found []*Client) *Client {
 	return found[0]
 }
 
-// servesPlace reports whether the process serves a place. Earlier versions do not report devices.
+// servesPlace reports whether the process serves a place. The first release reports no devices.
 func (c *Client) servesPlace(at place) bool {
 	for i, point := range c.Mounts {
 		if point == at.point && (len(c.Devices) == 0 || c.Devices[i] == at.device) {
@@ -236,6 +237,9 @@ func connect(ctx context.Context, path string) (*Client, error) {
 // its kind.
 func (c *Client) call(ctx context.Context, name string, q Request, result any) error {
 	const mostWorkers = 10 // the request itself may be what makes them fail
+	if err := c.CheckVersion(); err != nil && name != "umount" {
+		return err
+	}
 	if c.OnSlow != nil {
 		defer time.AfterFunc(slowAfter, c.OnSlow).Stop()
 	}
@@ -254,6 +258,20 @@ func (c *Client) call(ctx context.Context, name string, q Request, result any) e
 		}
 		q.Again = true
 	}
+}
+
+// CheckVersion refuses a process that is too old for all requests but the unmount. Kind
+// VersionMismatch.
+func (c *Client) CheckVersion() error {
+	runs := version.Unreported // up to 0.3, the version is a bare commit
+	if c.KeepsKey {
+		runs = version.OfPeer(c.Version)
+	}
+	if !version.IsOlder(runs, version.LastRelease) {
+		return nil
+	}
+	return version.Mismatch("ask the mount", "the mount", version.Shorten(runs)).
+		WithRemedy("upgrade it to %s first, or unmount it, and mount it again", version.LastRelease)
 }
 
 // followSuccessor waits for the end of a pause, and points c at the worker that has taken over. It

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"time"
 
@@ -23,18 +22,9 @@ func fetch[T any](ctx context.Context, c *Client, name string, q Request) (resul
 }
 
 // AddMount has the process mount its volume at point, too. The error has kind Busy if the process
-// is ending, and is ErrOlder if the process would ignore one of the options.
+// is ending.
 func (c *Client) AddMount(ctx context.Context, point string, how Showing) error {
-	name, q := "mount-as", Request{Mount: point, Show: &how}
-	switch {
-	case how.Subdir != "":
-		name = "mount-subdir"
-	case how.MapsOwners():
-		name = "mount-with-owners"
-	case how.NoSnapshots:
-		name = "mount-without-snapshots"
-	}
-	return c.call(ctx, name, q, nil)
+	return c.call(ctx, "mount-as", Request{Mount: point, Show: &how}, nil)
 }
 
 // HoldMount returns when the mount at point is over, and reports whether to mount again.
@@ -121,13 +111,9 @@ func (c *Client) PlanUndo(ctx context.Context, q Request, undo undoplan.Request)
 	return fetch[*undoplan.Plan](ctx, c, "plan-undo", q)
 }
 
-// ListSnapshots is fs.Volume.History, or Snapshots in a mount of 0.5.
+// ListSnapshots is fs.Volume.History.
 func (c *Client) ListSnapshots(ctx context.Context, q Request) ([]when.Snapshot, error) {
-	all, err := fetch[[]when.Snapshot](ctx, c, "history", q)
-	if errors.Is(err, ErrOlder) {
-		return fetch[[]when.Snapshot](ctx, c, "snapshots", q)
-	}
-	return all, err
+	return fetch[[]when.Snapshot](ctx, c, "history", q)
 }
 
 // TakeCleanUpSnapshot is fs.Volume.TakeCleanUpSnapshot.
@@ -210,11 +196,6 @@ func (c *Client) DeleteProject(ctx context.Context, q Request, id lcfs.ProjectID
 // ListKeys is fs.Volume.Slots.
 func (c *Client) ListKeys(ctx context.Context, q Request) ([]fs.Slot, error) {
 	return fetch[[]fs.Slot](ctx, c, "key-list", q)
-}
-
-// FirstReleaseMounts is fs.Volume.Nameless.
-func (c *Client) FirstReleaseMounts(ctx context.Context, q Request) ([]fs.Place, error) {
-	return fetch[[]fs.Place](ctx, c, "key-nameless", q)
 }
 
 // RotateKey changes the volume's key, and removes the members with these recipients.

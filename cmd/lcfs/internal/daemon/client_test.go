@@ -12,7 +12,21 @@ import (
 	"testing"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 )
+
+// lastRelease is the state of the oldest process that a command asks.
+var lastRelease = State{Version: version.LastRelease, KeepsKey: true}
+
+// TestTooOldProcess gets no request.
+func TestTooOldProcess(t *testing.T) {
+	for _, old := range []State{{Version: "bc2561e6"}, {Version: "0.5+git20261231.072405.438f834d", KeepsKey: true}} {
+		err := (&Client{State: old}).call(t.Context(), "key-list", Request{}, nil)
+		if !errors.Is(err, lcfs.VersionMismatch) || lcfs.RemedyOf(err) == "" {
+			t.Errorf("at %s: %v", old.Version, err)
+		}
+	}
+}
 
 // TestOlderProcess asks a process of a release that did not know the question.
 func TestOlderProcess(t *testing.T) {
@@ -20,10 +34,10 @@ func TestOlderProcess(t *testing.T) {
 	mux.HandleFunc("GET /", func(http.ResponseWriter, *http.Request) {})
 	srv := httptest.NewServer(mux)
 	defer srv.Close()
-	c := &Client{http: &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _,
-		_ string) (net.Conn, error) {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", srv.Listener.Addr().String())
-	}}}}
+	}
+	c := &Client{State: lastRelease, http: &http.Client{Transport: &http.Transport{DialContext: dial}}}
 	if err := c.call(t.Context(), "key-list", Request{}, nil); !errors.Is(err, ErrOlder) || lcfs.RemedyOf(err) == "" {
 		t.Errorf("got %v", err)
 	}

@@ -40,23 +40,22 @@ type State struct {
 	ReadOnly []string `json:"read_only,omitempty"`
 	// NoSnapshots lists the devices of the mounts with Showing.NoSnapshots.
 	NoSnapshots []string `json:"no_snapshots,omitempty"`
-	// Subdirs has Showing.Subdir by device. Processes up to 0.5 do not send it.
+	// Subdirs has Showing.Subdir by device.
 	Subdirs map[string]string `json:"subdirs,omitempty"`
 	Ending  bool              `json:"ending"`
-	// Given is Config.Given. Older processes do not send it.
+	// Given is Config.Given.
 	Given map[string]string `json:"given,omitempty"`
 	// Common is Config.Common. Processes up to 0.6 do not send it.
 	Common *CommonOptions `json:"common,omitempty"`
-	// IdentityDir and Masters let a command reach the cluster. Older processes send neither.
+	// IdentityDir and Masters let a command reach the cluster.
 	IdentityDir string   `json:"identity_dir,omitempty"`
 	Masters     []string `json:"masters,omitempty"`
-	// Lineage is the same for a worker and all its successors. Processes of releases without a
-	// holder send neither this field nor the next ones.
+	// Lineage is the same for a worker and all its successors.
 	Lineage   string `json:"lineage,omitempty"`
 	PID       int    `json:"pid,omitempty"`
 	HolderPID int    `json:"holder_pid,omitempty"` // 0 while a holder that has died is not replaced yet
 	Version   string `json:"version,omitempty"`
-	// KeepsKey says that a successor needs no passphrase. Older processes do not send it.
+	// KeepsKey says that a successor needs no passphrase. It is true from 0.4 on.
 	KeepsKey bool `json:"keeps_key,omitempty"`
 	// IsCopy says that the mounts show an offsite copy.
 	IsCopy bool `json:"is_copy,omitempty"`
@@ -132,8 +131,8 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	on("mount", func(ctx context.Context, q Request) (any, error) {
 		return nil, s.attach(ctx, q, guessOptions(s.cfg.Show))
 	})
-	// calls of their own, because older processes would ignore q.Show, or its newer fields
 	on("mount-as", s.attachWithOptions)
+	// a command of 0.6 sends these
 	on("mount-without-snapshots", s.attachWithOptions)
 	on("mount-with-owners", s.attachWithOptions)
 	on("mount-subdir", s.attachWithOptions)
@@ -209,7 +208,6 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"changes": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.Diff(ctx, q.From, q.To, q.Path)
 	},
-	"snapshots": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Snapshots(ctx) },
 	"history":   func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.History(ctx) },
 	"plan-undo": func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.PlanUndo(ctx, q.Undo) },
 	"judge-aside": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
@@ -249,7 +247,7 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 
 	// the members who may open the volume
 	"key-list":     func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Slots(ctx) },
-	"key-nameless": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Nameless(ctx) },
+	"key-nameless": func(context.Context, *fs.Volume, Request) (any, error) { return nil, nil }, // 0.6 asks
 	"key-rotate": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return nil, v.Rotate(ctx, q.Recipients...)
 	},

@@ -18,14 +18,13 @@ func (a fixedAnswer) RoundTrip(*http.Request) (*http.Response, error) {
 	return w.Result(), err
 }
 
-// TestSignsOfRules reads answers of this release, and of 0.5, which cannot tell of every rule.
+// TestSignsOfRules reads the answers of a process.
 func TestSignsOfRules(t *testing.T) {
 	for answer, want := range map[fixedAnswer]bool{
 		`{"never_had_rules": true}`: false,
 		`{"projects": [{}]}`:        true,
-		`{"lost_rule": true}`:       true,
 	} {
-		c := &Client{http: &http.Client{Transport: answer}}
+		c := &Client{State: lastRelease, http: &http.Client{Transport: answer}}
 		if got := c.MayLoseRule(t.Context(), Request{}); got != want {
 			t.Errorf("after the answer %s, a copy may lose a rule: %t", answer, got)
 		}
@@ -38,7 +37,7 @@ func TestUnknownRulesMayBeLost(t *testing.T) {
 		t.Error("no rule can be lost, although no mount was found")
 	}
 	refuse := func(context.Context, string, string) (net.Conn, error) { return nil, os.ErrPermission }
-	c := &Client{http: &http.Client{Transport: &http.Transport{DialContext: refuse}}}
+	c := &Client{State: lastRelease, http: &http.Client{Transport: &http.Transport{DialContext: refuse}}}
 	if !c.MayLoseRule(t.Context(), Request{}) {
 		t.Error("no rule can be lost, although the request has failed")
 	}

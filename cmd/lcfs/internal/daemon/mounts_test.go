@@ -51,7 +51,7 @@ func requestMount(t *testing.T, first, second Showing) Showing {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", srv.Listener.Addr().String())
 	}
-	c := &Client{http: &http.Client{Transport: &http.Transport{DialContext: dial}}}
+	c := &Client{State: lastRelease, http: &http.Client{Transport: &http.Transport{DialContext: dial}}}
 	if err := c.AddMount(t.Context(), "/second", second); err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs"
-	"lcfs/internal/status"
-	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
 
@@ -34,19 +32,15 @@ type ProjectRequest struct {
 // ProjectList is the answer to project-list.
 type ProjectList struct {
 	Projects []fs.Project `json:"projects"`
-	// Root is the volume's root, and Top the directory at the mount point. Older processes send
-	// neither: both are lcfs.RootIno.
+	// Root is the volume's root, and Top the directory at the mount point.
 	Root lcfs.Ino `json:"root,omitempty"`
 	Top  lcfs.Ino `json:"top,omitempty"`
 	// Paths leads from Root to Top, to Dir and to the projects' directories, unless they are
 	// removed.
 	Paths        map[lcfs.Ino][]byte `json:"paths,omitempty"`
 	Chunkservers int                 `json:"chunkservers"`
-	// NeverHadRules is true if the volume has never had a rule for compression. A process of 0.5
-	// does not send it, and a command of 0.5 reads the next two fields instead.
+	// NeverHadRules is true if the volume has never had a rule for compression.
 	NeverHadRules bool `json:"never_had_rules,omitempty"`
-	LostRule      bool `json:"lost_rule,omitempty"` // a removed project had the rule "off"
-	Compress      bool `json:"compress,omitempty"`  // the rule outside all projects
 }
 
 // flushPatience is how long project-list waits for the mount's pending changes, so that the use
@@ -60,8 +54,8 @@ func listProjects(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 	_ = v.Files().Persist(brief) // programs get the error of a loss from their own calls
 	all, err := v.Projects(ctx)
 	list := ProjectList{Projects: all, Root: v.RootIno(), Top: v.TopIno(),
-		Paths: map[lcfs.Ino][]byte{}, Chunkservers: v.Chunkservers(), LostRule: hasLostRule(v.Keyring(), all),
-		Compress: status.CompressesVolume(v.Keyring()), NeverHadRules: !v.Keyring().HasHadCompressionRules()}
+		Paths: map[lcfs.Ino][]byte{}, Chunkservers: v.Chunkservers(),
+		NeverHadRules: !v.Keyring().HasHadCompressionRules()}
 	if err != nil || !r.Paths {
 		return list, err
 	}
@@ -77,14 +71,6 @@ func listProjects(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		list.Paths[dir] = []byte(path)
 	}
 	return list, err
-}
-
-func hasLostRule(k *keys.Keyring, all []fs.Project) bool {
-	tops := map[lcfs.Ino]bool{}
-	for _, p := range all {
-		tops[p.Inode] = true
-	}
-	return slices.ContainsFunc(k.CompressionRules(), func(r keys.CompressionRule) bool { return !r.On && !tops[r.Dir] })
 }
 
 // createProject answers with the number of the new project.

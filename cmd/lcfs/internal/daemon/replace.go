@@ -15,6 +15,7 @@ import (
 
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 )
 
 // persistLimit is how long a worker flushes before it leaves its mounts to another binary. The
@@ -36,19 +37,12 @@ type Replacement struct {
 	To   string `json:"to"`
 }
 
-var (
-	// ErrNoHolder means that the process is of a release whose mounts end with their process.
-	ErrNoHolder = errors.New("its process runs lcfs 0.2 or older, which cannot hand a mount over")
-	// ErrInside means that the binary lies in a mount that it would have to serve.
-	ErrInside = errors.New("this program lies inside the mount, so nothing could load it during the pause")
-)
+// ErrInside means that the binary lies in a mount that it would have to serve.
+var ErrInside = errors.New("this program lies inside the mount, so nothing could load it during the pause")
 
 // Replace makes this program the worker in place of the process, and returns when it serves. After
-// an error, the process's own binary serves. Errors include ErrNoHolder and ErrInside.
+// an error, the process's own binary serves. Errors include ErrInside.
 func (c *Client) Replace(ctx context.Context) (r Replacement, err error) {
-	if c.Lineage == "" {
-		return r, ErrNoHolder
-	}
 	path, err := os.Executable()
 	var st unix.Stat_t
 	if err == nil {
@@ -96,8 +90,11 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	}
 	defer binary.Close()
 	r := Replacement{ID: q.ID, From: s.cfg.Version}
-	if r.To, err = s.cfg.Probe(ctx, binary, s.mountOptions()); err != nil {
+	if r.To, err = s.cfg.Probe(ctx, binary); err != nil {
 		return r, lcfs.Errorf(op, lcfs.IO, "the new worker has failed: %w", err)
+	}
+	if version.IsOlder(r.To, version.LastRelease) {
+		return r, lcfs.Errorf(op, lcfs.VersionMismatch, "a mount can go back only to lcfs %s", version.LastRelease)
 	}
 	s.flushMounts(ctx)
 	if err := s.Resumable(); err != nil {
@@ -120,16 +117,6 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	// The embedded cluster needs no stop: it has synced all that it has confirmed, as for a crash.
 	os.Exit(0)
 	return r, nil
-}
-
-// mountOptions returns the options of all mounts.
-func (s *Server) mountOptions() (all []Showing) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, m := range s.mounts {
-		all = append(all, m.how)
-	}
-	return all
 }
 
 // Resumable returns an error if one of the mounts would end with this process.

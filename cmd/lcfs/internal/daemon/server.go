@@ -64,7 +64,7 @@ type Config struct {
 	Version string       // of this program
 	// Probe checks that a binary could take this process's place, and returns its version.
 	// mounts has the options of all mounts.
-	Probe func(ctx context.Context, binary *os.File, mounts []Showing) (version string, err error)
+	Probe func(ctx context.Context, binary *os.File) (version string, err error)
 
 	// Explain turns a failure into the error that a person sees, in this process or in another.
 	Explain func(context.Context, Failure) error
@@ -74,7 +74,7 @@ type Config struct {
 type Showing struct {
 	fs.MountOptions
 	ReadOnly bool `json:"read_only,omitempty"` // write nothing, not even for maintenance
-	// These are as in fs.Config. Older processes ignore them, so they must never get them.
+	// These are as in fs.Config.
 	NoSnapshots bool     `json:"no_snapshots,omitempty"`
 	MapUsers    fs.IDMap `json:"map_users,omitempty"`
 	MapGroups   fs.IDMap `json:"map_groups,omitempty"`

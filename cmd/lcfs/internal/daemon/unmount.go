@@ -27,7 +27,8 @@ type Unmounted struct {
 	Unsent []string `json:"unsent,omitempty"`
 }
 
-// UnmarshalJSON also reads the bare list of copies that older processes send.
+// UnmarshalJSON also reads the bare list of copies that an old process sends. Its mount must be
+// unmounted before an upgrade.
 func (u *Unmounted) UnmarshalJSON(data []byte) error {
 	if bytes.HasPrefix(data, []byte("[")) {
 		return json.Unmarshal(data, &u.Copies)

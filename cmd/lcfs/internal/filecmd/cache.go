@@ -3,7 +3,6 @@ package filecmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -75,8 +74,8 @@ func askMountsForCaches(ctx context.Context) (all []mountCache) {
 	for _, p := range daemon.Mounting(ctx) {
 		for _, point := range p.Mounts {
 			status, err := p.CacheStatus(ctx, point)
-			if errors.Is(err, daemon.ErrOlder) {
-				status.Problem = "the mount runs an older release"
+			if p.CheckVersion() != nil {
+				status.Problem = cli.Reason(err)
 			} else if err != nil { // the mount has just ended
 				continue
 			}

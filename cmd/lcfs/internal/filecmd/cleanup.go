@@ -90,7 +90,8 @@ If the command is interrupted, run it again. The exit status is 1 if it spares a
 	f.StringVar(&c.request.Machine, "by", "", "the machine whose work is damage")
 	f.StringVar(&c.since, "since", "", "with --by: snapshot, time, or how long ago")
 	f.StringVar(&c.request.Until, "until", "", "with --by: only in the files of one run, whose names end in this time")
-	f.Bool("accept-losses", false, "has no effect; scripts for lcfs 0.5 may give it")
+	f.Bool("accept-losses", false, "has no effect; the pages of 0.6 show it")
+	_ = f.MarkHidden("accept-losses") // the flag exists
 	f.BoolVar(&c.discard, "discard", false, "also remove only copies, and files that no snapshot can keep")
 	f.BoolVarP(&c.dry, "dry-run", "n", false, "only show the plan")
 	f.BoolP("yes", "y", false, "do not ask")

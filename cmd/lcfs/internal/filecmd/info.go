@@ -2,7 +2,6 @@ package filecmd
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
 	"lcfs/internal/status"
@@ -51,7 +49,7 @@ block of 32 KiB takes SLOT bytes.`,
 					fmt.Fprintf(cmd.OutOrStdout(), "Compression saves %s: each replica takes %s.\n",
 						status.DescribeSaving(s.Saved, s.Bytes), cli.Size(uint64(s.Bytes-s.Saved)))
 				}
-			} else if !errors.Is(err, daemon.ErrOlder) {
+			} else {
 				return cli.Fail("look at "+args[0], err, "")
 			}
 			return printInfo(cmd.OutOrStdout(), info, s.Away)

@@ -1,9 +1,7 @@
 package filecmd
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -13,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
@@ -35,11 +34,7 @@ func (r *restoreFiles) readHistory(mount string) (*history, error) {
 	}
 	all, err := listSnapshotsIn(filepath.Join(mount, r.dir))
 	if errors.Is(err, unix.ENODATA) {
-		all, err = listSnapshotsByDate(filepath.Join(mount, r.dir))
-		if err == nil && r.from == "" {
-			r.cmd.PrintErrln("lcfs: warning: this mount of an older release sees no recent snapshots; " +
-				"'lcfs mount --replace' upgrades it")
-		}
+		return nil, cli.Fail("list the snapshots in "+mount, daemon.ErrOlder, "unmount, and mount again")
 	}
 	if err != nil {
 		return nil, &cli.Failure{What: "find " + r.dir + " in " + mount, Why: cli.WithoutPath(err).Error(),
@@ -67,29 +62,6 @@ func listSnapshotsIn(dir string) ([]when.Snapshot, error) {
 		return nil, err
 	}
 	return when.ParseList(list)
-}
-
-// listSnapshotsByDate is listSnapshotsIn for a mount of 0.5.
-func listSnapshotsByDate(dir string) (all []when.Snapshot, _ error) {
-	taken := map[string]time.Time{}
-	list, err := treecopy.Xattr(dir, fs.SnapshotTimes)
-	if err == nil {
-		err = json.Unmarshal(list, &taken)
-	}
-	if err != nil {
-		return nil, err
-	}
-	latest, _ := os.Readlink(filepath.Join(dir, "latest")) // after a wrong clock, its date is not the newest
-	for name, at := range taken {
-		if name != latest {
-			all = append(all, when.Snapshot{Name: name, Taken: at})
-		}
-	}
-	slices.SortFunc(all, func(a, b when.Snapshot) int { return a.Taken.Compare(b.Taken) })
-	if latest != "" {
-		all = append(all, when.Snapshot{Name: latest, Taken: cmp.Or(taken[latest], time.Now())})
-	}
-	return all, nil
 }
 
 // findLastWith returns the last snapshot that has a path. It refuses a directory that had more

@@ -11,7 +11,6 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
-	"lcfs/pkg/lcfs"
 )
 
 func syncCommand() *cobra.Command {
@@ -54,12 +53,8 @@ func syncMount(ctx context.Context, path string) (string, error) {
 // the control socket is closed to this user.
 func syncOtherUsersMount(path, mount string) error {
 	err := fs.SyncAll(path)
-	switch {
-	case errors.Is(err, unix.ENOTCONN):
+	if errors.Is(err, unix.ENOTCONN) {
 		return target.ExplainNoProcess(path, daemon.Request{Mount: mount}, daemon.ErrNoAnswer)
-	case lcfs.KindOf(err) == lcfs.Unsupported:
-		return cli.Fail("sync "+path, errors.New("the process behind the mount runs lcfs 0.1"),
-			"become the user who has mounted it, or have it mounted again")
 	}
 	return cli.Fail("sync "+path, cli.WithoutPath(err), "for details, run this as the user who mounted it")
 }

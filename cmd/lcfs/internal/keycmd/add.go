@@ -94,11 +94,11 @@ func (n *newMember) addTypedKey(cmd *cobra.Command, recipient, member string) er
 		return err
 	}
 	slots, err := p.ListKeys(ctx, q)
-	if err != nil && !errors.Is(err, daemon.ErrOlder) {
+	if err != nil {
 		return cli.Fail(adding, err, "")
 	}
 	old, known := findRecipient(slots, recipient)
-	mistyped := known && hasOtherMemberKey(old, member)
+	mistyped := known && !strings.EqualFold(old.Member, member)
 	if known && (!mistyped || !cmd.Flags().Changed("label")) {
 		n.label = old.Label
 	}
@@ -137,12 +137,6 @@ func (n *newMember) changesRightsOf(s fs.Slot) bool {
 
 const copyWholeLine = "copy the whole line that the other machine has printed"
 
-// hasOtherMemberKey reports whether a slot is known to have another member key. A mount of lcfs 0.3
-// does not tell the key.
-func hasOtherMemberKey(s fs.Slot, member string) bool {
-	return s.Member != "" && !strings.EqualFold(s.Member, member)
-}
-
 // removeMistypedKey removes a slot whose member key was mistyped; only the recipient has a
 // checksum. Mounts accept no keyring that drops a member key without a new key for the volume. If
 // the slot has ever mounted, its member key is the right one, and stays.
@@ -150,27 +144,15 @@ func removeMistypedKey(ctx context.Context, p *daemon.Client, q daemon.Request, 
 	if s.Owner || len(s.Mounts) > 0 || s.Last != nil {
 		return cli.Fail(adding, fmt.Errorf("%q works with another MEMBERKEY, so this one is mistyped", s.Label), copyWholeLine)
 	}
-	return new(rotation).changeKey(ctx, p, q, []string{s.Recipient}, adding)
-}
-
-// chooseRight returns the right that the flags give. It refuses one that would end other mounts.
-func (n *newMember) chooseRight(ctx context.Context, p *daemon.Client, q daemon.Request) (daemon.KeyRight, error) {
-	if n.reads {
-		return daemon.OnlyReads, refuseFirstReleaseMounts(ctx, p, q, adding)
-	}
-	right := cmp.Or(projectRights[n.projects], daemon.ReadsAndWrites)
-	if !n.until.at.IsZero() {
-		return right, refuseFirstReleaseMounts(ctx, p, q, adding)
-	}
-	return right, nil
+	return changeKey(ctx, p, q, []string{s.Recipient}, adding)
 }
 
 func (n *newMember) addKey(ctx context.Context, p *daemon.Client, q daemon.Request, recipient, member string) error {
-	right, err := n.chooseRight(ctx, p, q)
-	if err != nil {
-		return err
+	right := cmp.Or(projectRights[n.projects], daemon.ReadsAndWrites)
+	if n.reads {
+		right = daemon.OnlyReads
 	}
-	err = changeKeyring(ctx, adding, func(ctx context.Context) error {
+	err := changeKeyring(ctx, adding, func(ctx context.Context) error {
 		if n.until.given {
 			return p.AddKeyUntil(ctx, q, n.until.at, right, n.label, recipient, member)
 		}

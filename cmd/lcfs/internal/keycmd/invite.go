@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,7 +40,6 @@ type inviter struct {
 	own        *membership.Membership
 	proof      []byte // that this machine has its key
 	invitation pki.Invitation
-	mayExpire  bool // the leader has confirmed that the key can get a time limit
 }
 
 func keyInviteCommand() *cobra.Command {
@@ -72,9 +72,6 @@ func (v *inviter) inviteGuest(cmd *cobra.Command) error {
 		return err
 	}
 	defer v.closeInvitation(cmd)
-	if err := v.checkTimeLimit(ctx); err != nil {
-		return err
-	}
 	if err := v.printInvitation(cmd); err != nil {
 		return err
 	}
@@ -92,8 +89,8 @@ func (v *inviter) findMount(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case p.IdentityDir == "":
-		return cli.Fail(inviting, daemon.ErrOlder, "unmount, and mount again")
+	case p.CheckVersion() != nil:
+		return cli.Fail(inviting, p.CheckVersion(), "")
 	case v.process != nil && p.Volume != v.process.Volume:
 		return cli.Fail(inviting, fmt.Errorf("another volume is at %s now", q.Mount), "run the command again")
 	}
@@ -139,9 +136,6 @@ func (v *inviter) openInvitation(ctx context.Context) error {
 		slices.Contains(v.process.ReadOnly, v.process.Devices[i]) {
 		return cli.Fail(inviting, errors.New(v.request.Mount+" is read-only"), "choose a mount that writes with --mount")
 	}
-	if _, err := v.chooseRight(ctx, v.process, v.request); err != nil {
-		return err
-	}
 	ctx, cancel := cli.WithPatience(ctx)
 	defer cancel()
 	var r *wire.InviterReply
@@ -150,34 +144,14 @@ func (v *inviter) openInvitation(ctx context.Context) error {
 		r, err = v.callLeader(ctx, wire.AdminClient.OpenInvitation)
 		return err
 	})
-	if lcfs.KindOf(err) == lcfs.VersionMismatch {
-		return cli.Fail(inviting, errors.New("a master runs lcfs 0.3 or older"),
-			"upgrade and restart the masters, or see 'lcfs key add --help'")
-	} else if err != nil {
+	if err != nil {
 		return cli.Fail(inviting, err, "")
 	}
 	t, err := pki.ParseToken(r.Token)
 	// otherwise hostile masters could lead the guest into a volume of theirs
 	t.CID, t.VID = v.own.Identity.CID, v.own.Keys.Volume
 	v.invitation = pki.Invitation{Token: t, Secret: pki.NewTokenSecret()}
-	v.mayExpire = r.TimeLimit
 	return cli.Fail(inviting, err, "")
-}
-
-// checkTimeLimit refuses --until if the leader or the mount would refuse it later.
-func (v *inviter) checkTimeLimit(ctx context.Context) error {
-	if !v.until.given {
-		return nil
-	}
-	if !v.until.at.IsZero() && !v.mayExpire {
-		return cli.Fail(inviting, errors.New("the master that leads is too old for --until"),
-			"upgrade and restart the masters")
-	}
-	// This call changes nothing, and is as new as time limits.
-	if _, err := v.process.ProveKey(ctx, v.own.Identity.ID); errors.Is(err, daemon.ErrOlder) {
-		return cli.Fail(inviting, err, "run "+cli.QuoteCommand("lcfs mount --replace", v.request.Mount))
-	}
-	return nil
 }
 
 func (v *inviter) closeInvitation(cmd *cobra.Command) {
@@ -220,7 +194,7 @@ func (v *inviter) awaitGuest(cmd *cobra.Command) (*wire.Guest, error) {
 	until := time.Now().Add(v.ttl).Round(0) // by the wall clock, which goes on while the machine sleeps
 	for {
 		r, err := v.callLeader(ctx, wire.AdminClient.AwaitGuest)
-		if kind := lcfs.KindOf(err); kind == lcfs.Unavailable || kind == lcfs.VersionMismatch {
+		if lcfs.KindOf(err) == lcfs.Unavailable {
 			err = wait.Sleep(ctx, 500*time.Millisecond)
 		}
 		if err == nil {
@@ -255,7 +229,7 @@ func (v *inviter) admitGuest(cmd *cobra.Command, g *wire.Guest) error {
 		}
 		cli.PrintSuccess(cmd, "The machine %s has joined; its key has the label %q%s", host, v.label,
 			describeUntil(v.until.at))
-	case hasOtherMemberKey(old, g.Member) || old.ReadOnly != v.reads || v.projects != "":
+	case !strings.EqualFold(old.Member, g.Member) || old.ReadOnly != v.reads || v.projects != "":
 		return cli.Fail(inviting, fmt.Errorf("the machine %s has the key %q already, which stays as it is", host, old.Label),
 			"run "+cli.QuoteCommand("lcfs key remove", old.Label)+", and invite the machine again")
 	default:

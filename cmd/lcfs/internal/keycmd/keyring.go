@@ -3,7 +3,6 @@ package keycmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"lcfs/cmd/lcfs/internal/cli"
@@ -37,21 +36,4 @@ func changeKeyring(ctx context.Context, what string, send func(context.Context) 
 func keysUnchangedError(what string) error {
 	return &cli.Failure{What: what, Why: "interrupted before the change, so the keys are as they were",
 		Status: cli.ExitFailure, Cause: context.Canceled}
-}
-
-// refuseFirstReleaseMounts returns an error if the first release has mounts of the volume. They do
-// not say which member they belong to, so the change would end them.
-func refuseFirstReleaseMounts(ctx context.Context, p *daemon.Client, q daemon.Request, what string) error {
-	old, err := p.FirstReleaseMounts(ctx, q)
-	if ctx.Err() != nil {
-		return keysUnchangedError(what)
-	} else if err != nil {
-		return cli.Fail(what, err, "")
-	}
-	if len(old) == 0 {
-		return nil
-	}
-	return cli.Fail(what, fmt.Errorf("this would end mounts of lcfs 0.1: %d, the first at %s",
-		len(old), describePlace(old[0])),
-		"upgrade lcfs there and mount again, or end them with 'lcfs key rotate --force'")
 }

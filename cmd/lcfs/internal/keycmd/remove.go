@@ -18,13 +18,14 @@ import (
 
 // rotation holds the flags of 'key remove' and 'key rotate', which both change the volume's key.
 type rotation struct {
-	mount         target.Volume
-	force, asJSON bool
+	mount  target.Volume
+	asJSON bool
 }
 
 func (r *rotation) declareFlags(cmd *cobra.Command) {
 	r.mount.DeclareFlags(cmd)
-	cmd.Flags().BoolVar(&r.force, "force", false, "go on even if that ends mounts of lcfs 0.1")
+	cmd.Flags().Bool("force", false, "has no effect; the pages of 0.6 show it")
+	_ = cmd.Flags().MarkHidden("force") // the flag exists
 	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print JSON")
 }
 
@@ -69,7 +70,7 @@ earlier. Use this, too, if a member's key has leaked: 'lcfs key rotate' does not
 					gone, recipients = append(gone, s), append(recipients, s.Recipient)
 				}
 			}
-			if err := r.changeKey(cmd.Context(), p, q, recipients, "remove "+strings.Join(args, ", ")); err != nil {
+			if err := changeKey(cmd.Context(), p, q, recipients, "remove "+strings.Join(args, ", ")); err != nil {
 				return err
 			}
 			if r.asJSON {
@@ -112,7 +113,7 @@ key: a copy of a member's key file gets the new key, too. Run 'lcfs key remove' 
 			if err != nil {
 				return err
 			}
-			if err := r.changeKey(cmd.Context(), p, q, nil, "change the key"); err != nil {
+			if err := changeKey(cmd.Context(), p, q, nil, "change the key"); err != nil {
 				return err
 			}
 			if r.asJSON {
@@ -126,15 +127,8 @@ key: a copy of a member's key file gets the new key, too. Run 'lcfs key remove' 
 	return cmd
 }
 
-// changeKey asks the process behind a mount to change the key. Without --force it refuses if the
-// change would end mounts of the first release.
-func (r *rotation) changeKey(ctx context.Context, p *daemon.Client, q daemon.Request, remove []string,
-	what string) error {
-	if !r.force {
-		if err := refuseFirstReleaseMounts(ctx, p, q, what); err != nil {
-			return err
-		}
-	}
+// changeKey asks the process behind a mount to change the key.
+func changeKey(ctx context.Context, p *daemon.Client, q daemon.Request, remove []string, what string) error {
 	err := changeKeyring(ctx, what, func(ctx context.Context) error { return p.RotateKey(ctx, q, remove) })
 	return cli.Fail(what, err, "run this on the machine that made the volume, and see 'lcfs key list'")
 }

@@ -9,6 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/status"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
@@ -66,7 +69,7 @@ func (m *Membership) CallMasters(ctx context.Context, masters []string,
 			err = e
 			continue
 		}
-		e = wire.FromStatus(call(ctx, wire.NewAdminClient(conn)))
+		e = wire.FromStatus(call(ctx, client.NewAdmin(conn, "the master at "+addr)))
 		reached = reached || client.IsConnected(conn)
 		conn.Close()
 		if wire.IsWrongServer(e) {
@@ -84,21 +87,39 @@ func (m *Membership) CallMasters(ctx context.Context, masters []string,
 	return cmp.Or(stranger, err)
 }
 
-// CallLeader makes a call that only the leader answers, at each of m's masters in turn. The error
-// has kind VersionMismatch if none answers as the leader, and one does not know the call.
+// CheckReleases refuses if one of the masters answers, and is too old for this program.
+func (m *Membership) CheckReleases(ctx context.Context, masters []string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	var checks errgroup.Group
+	for _, addr := range slices.Compact(slices.Sorted(slices.Values(masters))) {
+		checks.Go(func() error {
+			conn, err := client.Network{}.DialMaster(addr, m.Identity)
+			if err != nil {
+				return nil // as for a master that does not answer
+			}
+			defer conn.Close()
+			err = wire.FromStatus(client.CheckRelease(ctx, conn, "the master at "+addr))
+			if lcfs.KindOf(err) != lcfs.VersionMismatch {
+				return nil
+			}
+			return cli.Fail("check the masters", err, "")
+		})
+	}
+	return checks.Wait()
+}
+
+// CallLeader makes a call that only the leader answers, at each of m's masters in turn.
 func CallLeader[Q, R any](ctx context.Context, m *Membership, call client.AdminCall[Q, R],
 	q *Q) (r *R, err error) {
-	var older error
 	err = m.CallMasters(ctx, ReachableMasters(ctx, m.Masters), func(ctx context.Context, c wire.AdminClient) (e error) {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		if r, e = call(c, ctx, q); lcfs.KindOf(wire.FromStatus(e)) == lcfs.VersionMismatch {
-			older, e = wire.FromStatus(e), wire.ToStatus(lcfs.Unavailable)
-		}
+		r, e = call(c, ctx, q)
 		return e
 	})
-	if r == nil && (err == nil || lcfs.KindOf(err) == lcfs.Unavailable) {
-		err = cmp.Or(older, err, error(lcfs.Unavailable))
+	if r == nil && err == nil { // no master is known
+		err = lcfs.Unavailable
 	}
 	return r, err
 }

@@ -58,7 +58,7 @@ func NotJoinedError(volumeDir string) error {
 func precheckVolume(ctx context.Context, t pki.Token, wanted string) error {
 	t.Masters = ReachableMasters(ctx, t.Masters)
 	r, err := client.Network{}.Precheck(ctx, t, nil)
-	if err != nil && lcfs.KindOf(err) != lcfs.VersionMismatch {
+	if err != nil {
 		return nil
 	}
 	return refuseOtherVolume(r.GetVolumeName(), wanted, "it is still valid, so use it")

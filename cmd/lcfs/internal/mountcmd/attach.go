@@ -38,9 +38,8 @@ func (s *mountSettings) attachToRunning(ctx context.Context, cmd *cobra.Command)
 				"unmount the other mounts of "+s.dataDir+" first")
 		}
 		err := target.WarnIfSlow(owner).AddMount(ctx, s.point, s.Show)
-		if errors.Is(err, daemon.ErrOlder) {
-			return true, cli.Fail("mount at "+s.point, daemon.ErrOlder,
-				"unmount the other mounts of "+s.dataDir+" first, or upgrade them with 'lcfs mount --replace'")
+		if owner.CheckVersion() != nil && !owner.Ending {
+			return true, cli.Fail("mount at "+s.point, err, "")
 		}
 		if err == nil {
 			s.warnOfCommonOptions(cmd, owner)
@@ -103,7 +102,7 @@ func (s *mountSettings) holdMount(ctx context.Context) error {
 	switch gone := errors.Is(err, daemon.ErrNoAnswer) || lcfs.KindOf(err) == lcfs.NotFound; {
 	case ctx.Err() == nil && (stopped || gone):
 		return nil
-	case err == nil, gone, errors.Is(err, daemon.ErrOlder): // an older process keeps the mount until an unmount
+	case err == nil, gone:
 		return errReleased
 	}
 	return cli.Fail("unmount "+s.point, err, "")

@@ -59,8 +59,8 @@ func replaceWorker(cmd *cobra.Command, p *daemon.Client) error {
 	what := "replace the worker of " + points
 	r, err := p.Replace(cmd.Context())
 	switch {
-	case errors.Is(err, daemon.ErrNoHolder):
-		return cli.Fail(what, err, "unmount, and mount again")
+	case p.CheckVersion() != nil:
+		return cli.Fail(what, err, "")
 	case errors.Is(err, daemon.ErrInside):
 		return cli.Fail(what, err, "copy the program elsewhere, and run the copy")
 	case cli.IsInterrupted(err):
@@ -90,10 +90,7 @@ func replaceAllWorkers(cmd *cobra.Command) error {
 	failed := false
 	for _, p := range all {
 		switch point := slices.Min(p.Mounts); {
-		case p.Lineage == "":
-			hint("%s runs lcfs 0.2 or older, which cannot hand a mount over: unmount it, and mount it again",
-				cli.Escape(point))
-		case p.DataDir != "":
+		case p.DataDir != "" && p.CheckVersion() == nil:
 			hint("%s is a local volume, which cannot go back to an older version; to upgrade it, run: "+
 				"lcfs mount --replace %s", cli.Escape(point), cli.QuoteForShell(point))
 		default:
@@ -115,31 +112,15 @@ func replaceAllWorkers(cmd *cobra.Command) error {
 
 // probeBinary runs a binary with --probe, while this worker goes on serving. It returns the
 // binary's version.
-func (w *worker) probeBinary(ctx context.Context, binary *os.File, mounts []daemon.Showing) (string, error) {
+func (w *worker) probeBinary(ctx context.Context, binary *os.File) (string, error) {
 	var kept json.RawMessage
 	if err := w.link.Process().ReadNote(settingsNote, &kept); err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeLimit)
 	defer cancel()
-	args := []string{"mount", "--" + holder.ProbeFlag}
-	// An older release refuses these flags, and would refuse the mount's memory later.
-	if slices.ContainsFunc(mounts, func(m daemon.Showing) bool { return m.NoSnapshots }) {
-		args = append(args, "--snapshots=off")
-	}
-	if slices.ContainsFunc(mounts, daemon.Showing.MapsOwners) {
-		args = append(args, "--map-user=1:1")
-	}
-	if w.inFurtherVolume {
-		args = append(args, "--volume=any")
-	}
-	if slices.ContainsFunc(mounts, func(m daemon.Showing) bool { return m.Subdir != "" }) {
-		args = append(args, "--subdir=/")
-	}
-	if w.Offsite != nil {
-		args = append(args, "--offsite=/")
-	}
-	probe := exec.CommandContext(ctx, fmt.Sprint("/proc/self/fd/", binary.Fd()), append(args, "--", w.point)...)
+	probe := exec.CommandContext(ctx, fmt.Sprint("/proc/self/fd/", binary.Fd()), "mount", "--"+holder.ProbeFlag,
+		"--", w.point)
 	var said bytes.Buffer
 	probe.Args[0], probe.Dir, probe.Stdin, probe.Stderr = os.Args[0], "/", bytes.NewReader(kept), &said
 	out, err := probe.Output()
@@ -163,8 +144,12 @@ func answerProbe(cmd *cobra.Command) error {
 	if err == nil {
 		err = cli.Fail("start", points.At("takeover.probe"), "")
 	}
+	var m *membership.Membership
 	if err == nil {
-		_, err = membership.RefuseExpired(s.loadMembership())
+		m, err = membership.RefuseExpired(s.loadMembership())
+	}
+	if err == nil && s.dataDir == "" {
+		err = m.CheckReleases(cmd.Context(), slices.Concat(s.Masters, m.Masters))
 	}
 	if err == nil {
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), cli.Version())

@@ -60,8 +60,6 @@ type worker struct {
 	copyKey  *keys.Identity // opens a mounted copy
 	key      *keys.Identity // of the membership; see loadKey
 	openKey  keyOpener
-
-	inFurtherVolume bool // also with --keys-from, which needs no --volume
 }
 
 // newWorker prepares this process to serve mounts with the settings s.
@@ -394,7 +392,6 @@ func (w *worker) joinOwnCluster(ctx context.Context, cluster *embedded.Cluster) 
 
 func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membership) daemon.Config {
 	host, _ := os.Hostname()
-	w.inFurtherVolume = m.IsFurther()
 	c := daemon.Config{IdentityDir: m.Dir, Cluster: cluster, DataDir: w.dataDir, Point: w.point,
 		Show: w.Show, Given: w.Given, Holder: w.link, Version: cli.Version(), Probe: w.probeBinary,
 		Common: daemon.CommonOptions{Zone: w.Zone, Metrics: w.Metrics, Verbose: w.Verbose},

@@ -8,9 +8,9 @@
 //   - The servers on this machine die. The watcher is a process of its own, and asks the other
 //     masters. If none answers or leads, that is the trouble; all other findings then stand still.
 //   - A server is away. The findings about its disks stand still, as only it can report them. So
-//     do all topics, also while a master of 0.5 leads.
+//     do all topics.
 //   - The watcher dies. The masters remember it until Withdraw, and the other watchers report it.
-//   - Watchers see different reasons, as some are of 0.5, and only those of masters see further
+//   - Watchers see different reasons, as only those of masters see further
 //     volumes. Each gets only the findings that it can judge (note.go).
 //   - Trouble is brief, or flaps. A finding counts once it has been present for the delay in total,
 //     and ends once it has been absent for the delay in one piece.

@@ -14,7 +14,7 @@ const (
 	noLeader = "the masters" // the only finding while no leader answers
 	unnamed  = "#"           // begins a finding that no message names
 	// These stand before all else. See note.go for the reason.
-	topicMark  = "+"  // a finding that the watchers of 0.5 do not know
+	topicMark  = "+"  // a finding with a topic
 	volumeMark = "++" // the same, about a further volume
 
 	maxLevel = 100

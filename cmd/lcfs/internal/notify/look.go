@@ -59,7 +59,6 @@ func (o *observer) look(ctx context.Context, cluster target.Choice, note *wire.S
 			if err := json.Unmarshal(b, got); err != nil {
 				return err
 			}
-			addTopicsOfOldLeader(got)
 			s.status = got
 			if !s.hasLeader() && !alone {
 				return wire.ToStatus(lcfs.Unavailable) // another master may have a leader
@@ -67,7 +66,7 @@ func (o *observer) look(ctx context.Context, cluster target.Choice, note *wire.S
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
 			if s.hasLeader() {
-				s.notes, _ = c.ShareNote(ctx, note) // a leader of 0.4 passes none
+				s.notes, _ = c.ShareNote(ctx, note) // the next look tries again
 			}
 			o.readLosses(ctx, c, after)
 			return nil

@@ -21,8 +21,8 @@ type told struct {
 }
 
 // sharedTold is told as the watchers exchange it. A watcher must not get a finding that it cannot
-// see, or it would call that trouble over. So the findings that 0.5 does not know have a field of
-// their own, and those about further volumes travel in Note.ForMasters.
+// see, or it would call that trouble over. So the findings about further volumes travel in
+// Note.ForMasters.
 type sharedTold struct {
 	told
 	Topics []string `json:"topics,omitempty"`
@@ -32,20 +32,10 @@ func chooseMark(r status.Reason) string {
 	switch {
 	case r.Volume != "":
 		return volumeMark
-	case strings.HasPrefix(r.Topic, status.OffsiteRunTopic): // 0.5 has the same finding
+	case strings.HasPrefix(r.Topic, status.OffsiteRunTopic): // as watchers have stored it
 		return ""
 	}
 	return topicMark
-}
-
-// addTopicsOfOldLeader gives a failed offsite run the topic that a leader of 0.5 leaves out.
-func addTopicsOfOldLeader(c *status.Cluster) {
-	for _, o := range c.Offsite {
-		i := slices.IndexFunc(c.Reasons, func(r status.Reason) bool { return r.What == o.DescribeFailedRun() })
-		if i >= 0 {
-			c.Reasons[i].Topic = status.OffsiteRunTopic + o.Address
-		}
-	}
 }
 
 func (t told) encodeNote() *wire.Note {

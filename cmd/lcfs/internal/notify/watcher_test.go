@@ -2,7 +2,6 @@ package notify
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -253,8 +252,7 @@ func TestOffsiteAndLosses(t *testing.T) {
 		w.status = func() *status.Cluster { return s }
 		s.Offsite = []status.Offsite{{Address: "/usb", Error: "it is full; free some space"}}
 		s.Reasons = []status.Reason{{Health: status.Healthy, What: "the last offsite run to /usb has failed",
-			Remedy: s.Offsite[0].Error}}
-		addTopicsOfOldLeader(s)
+			Remedy: s.Offsite[0].Error, Topic: status.OffsiteRunTopic + "/usb"}}
 		w.want(time.Hour, "0 trouble HEALTHY")
 		w.wantText("/usb has failed: it is full")
 		s.Health, s.Offsite[0].Overdue = status.Degraded, true
@@ -305,28 +303,10 @@ func TestHintsThatCall(t *testing.T) {
 		}
 		hint.Level = 2
 		w.want(5*time.Hour, "0 trouble HEALTHY")
-		w.status = func() *status.Cluster { return &status.Cluster{Health: status.Healthy} } // 0.5 leads
-		w.want(time.Hour)
 		w.status = healthy
 		w.want(time.Hour, "0 ok HEALTHY")
 		w.wantText("no longer in trouble: the quota in volume hr\n")
 	})
-}
-
-// TestNoteForOldWatcher: a watcher of 0.5 would call a finding over that it does not know.
-func TestNoteForOldWatcher(t *testing.T) {
-	s := healthy()
-	s.Reasons = []status.Reason{{Health: status.Healthy, Topic: "space"},
-		{Health: status.Healthy, Topic: status.OffsiteRunTopic + "/usb"}}
-	all := told{ID: 1, Findings: listFindings(&sight{status: s})}
-	var old told
-	if err := json.Unmarshal(all.encodeNote().Told, &old); err != nil ||
-		!slices.Equal(old.Findings, []string{"the offsite run to /usb"}) {
-		t.Errorf("0.5 reads %q, %v", old.Findings, err)
-	}
-	if got := decodeNote(all.encodeNote()); !slices.Equal(slices.Sorted(slices.Values(got.Findings)), all.Findings) {
-		t.Errorf("got %q, want %q", got.Findings, all.Findings)
-	}
 }
 
 // TestDiskOfStoppedServer: only a running server can say that its disk is well.

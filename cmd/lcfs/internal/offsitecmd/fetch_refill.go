@@ -275,8 +275,6 @@ func (f *fetcher) retry(ctx context.Context, call func() error) error {
 		switch kind := lcfs.KindOf(err); {
 		case err == nil:
 			return nil
-		case kind == lcfs.VersionMismatch:
-			return cli.Fail(whatFetch, err, "upgrade the masters")
 		case kind == lcfs.NoSpace:
 			return f.explainLackOfRoom(err)
 		case stalled > fetchPatience:

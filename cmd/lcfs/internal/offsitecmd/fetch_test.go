@@ -53,12 +53,6 @@ func TestFetchForecast(t *testing.T) {
 			t.Errorf("%+v: got %+v, %v:\n%s", test, r, err, said)
 		}
 	}
-	cmd := &cobra.Command{}
-	cmd.SetContext(t.Context())
-	old := twoPages{room: func() *wire.RefillRoom { return nil }}
-	if r, err := newFetcher(old, nil, nil).confirmRoom(cmd); r != nil || err != nil {
-		t.Errorf("under a leader of 0.4: %+v, %v", r, err)
-	}
 }
 
 // manyLost is a leader with more lost chunks than a fetch takes at once.

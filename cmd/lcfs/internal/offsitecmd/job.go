@@ -116,10 +116,7 @@ func (j *job) recordLosses(ctx context.Context, q *wire.RecordOffsiteRequest) er
 	} else {
 		found.Ledger, found.EarlierLedger = 0, 0
 	}
-	r, err := j.record(ctx, q)
-	if err == nil && !r.KeepsLosses && (found.Files > 0 || found.DamagedCopies > 0) {
-		return errors.New("a master of 0.4 leads, and keeps no losses; after its upgrade, give a run --check-all")
-	}
+	_, err := j.record(ctx, q)
 	return err
 }
 

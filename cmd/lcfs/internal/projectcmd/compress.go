@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
-	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
@@ -107,12 +106,7 @@ func (o *projectOptions) createWithRule(ctx context.Context, in *projectDir, nam
 
 // deleteWithRule deletes a project, and then its rule: a project that stays keeps its rule.
 func (d *projectDir) deleteWithRule(ctx context.Context, id lcfs.ProjectID) error {
-	dropRule := func() error {
-		if err := d.setCompression(ctx, fs.CompressionDefault); !errors.Is(err, daemon.ErrOlder) {
-			return err
-		}
-		return nil
-	}
+	dropRule := func() error { return d.setCompression(ctx, fs.CompressionDefault) }
 	may, err := d.hasRootKey(ctx)
 	if err == nil && !may {
 		err = dropRule() // changes nothing, and fails if there is a rule

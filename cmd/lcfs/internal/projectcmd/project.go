@@ -80,7 +80,7 @@ top directory. A quota may be lower than the use: the files stay, but the projec
 
 With --compress on, mounts compress the project's new bytes; quotas still count plain bytes. The servers then see how
 well the bytes shrink. Leave it off where a stranger can put text beside a secret in one file, and can watch the
-servers or the network. Mounts of lcfs 0.4 and older can never open the volume again.`,
+servers or the network.`,
 		Example: `  lcfs project set /mnt/team/films --quota 3T --replicas 3 --snapshots off
   lcfs project set /mnt/team/logs --compress on
   lcfs project set /mnt/team/films --quota none --replicas default`,

@@ -308,8 +308,8 @@ func (p *machinePlan) checkRemovedIdentities(ctx context.Context, t pki.Token) e
 	return nil
 }
 
-// checkIdentity returns the name that a directory has in the token's cluster, or "", and whether the
-// cluster has taken it out.
+// checkIdentity returns the name that a directory has in the token's cluster, or "", and whether
+// the cluster has taken it out.
 func checkIdentity(ctx context.Context, dir string, t pki.Token) (name string, isOut bool) {
 	identity, err := pki.Load(dir)
 	if err != nil || pki.Fingerprint(identity.CA) != t.CAFingerprint {

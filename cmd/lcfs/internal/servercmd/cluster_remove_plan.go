@@ -172,7 +172,7 @@ func (r *removal) planChunkserver(s *status.Cluster, p status.Placement, force b
 		}
 		return fmt.Sprintf("%s leaves once the other chunkservers have all its chunks.", p.ID), nil
 	}
-	// A leader of 0.3 would count a replica on another dead server, which may never come back.
+	// A replica on another dead server does not count, as that server may never come back.
 	if len(s.Chunks.ByReplicas) == 0 || s.Chunks.ByReplicas[0] > 0 {
 		if !force {
 			return "", lcfs.WithRemedy(fmt.Errorf("some chunks have no live replica, and %s may have their last one", p.ID),

@@ -52,5 +52,5 @@ func (*joinedCluster) ListKeyDirs() []string { return nil }
 // addLocalFacts gives no version of this program: the servers need not follow a laptop.
 func (s *statusReport) addLocalFacts(context.Context) {
 	s.LostFound = []string{}
-	s.addInstallation(status.Installation{})
+	s.PlanUpgrade(status.Installation{})
 }

@@ -26,7 +26,6 @@ type statusReport struct {
 	LostFound      []string        `json:"lost_found"`       // see findSalvagedDirs
 	LostFoundAbove []dirAboveMount `json:"lost_found_above"` // likewise
 	Unsent         []fs.UnsentFile `json:"unsent"`           // on this machine
-	oldAuthor      string          // the master that wrote the status, if that master knows no versions
 }
 
 // dirAboveMount is a directory of lost changes in a volume of which this machine shows only parts.
@@ -76,7 +75,6 @@ func (s *statusReport) exitError() error {
 }
 
 func (s *statusReport) print(w io.Writer) error {
-	s.SortServers() // an older master sorts them by their letters
 	s.Chunkservers = slices.DeleteFunc(s.Chunkservers,
 		func(c status.Chunkserver) bool { return c.State == status.Left })
 	s.CutVolumeNotes()
@@ -216,16 +214,13 @@ func describeMount(s *status.Mount) string {
 	if len(s.Stopped) > 0 {
 		parts = append(parts, "a lock is lost: restart "+status.DescribePrograms(s.Stopped))
 	}
-	if s.Forgeable {
-		parts = append(parts, "lcfs 0.2 or older: update it, as removed members can forge what it reads and writes")
-	}
 	return strings.Join(parts, ", ")
 }
 
 // describeChunks describes how many chunks have how many replicas.
 func (s *statusReport) describeChunks() string {
 	c := &s.Chunks
-	if len(c.ByReplicas) == 0 { // an older master does not report them
+	if len(c.ByReplicas) == 0 { // the answer has only the totals
 		return fmt.Sprintf("of %d chunks %d have all replicas, %d have fewer, %d are damaged", c.Total, c.Healthy,
 			c.UnderReplicated, c.Damaged)
 	}

@@ -14,7 +14,7 @@ func TestHeadlineText(t *testing.T) {
 		{`{"health": "AT RISK", "reasons": [{"server": "m3", "what": "m3 is dead", "remedy": "start it"}],
 			"masters": [{"id": "m3", "host": "c"}], "chunks": {"healthy": 7, "by_copies": [0, 0, 7], "wanted_copies": 2}}`,
 			"AT RISK: m3 on c is dead\n- m3 is dead: start it\n7 chunks with all 2 replicas\nmaster  m3  dead"},
-		{`{"health": "DEGRADED", "chunks": {"by_copies": [0, 0], "wanted_copies": 1}}`, // an older master has no reasons
+		{`{"health": "DEGRADED", "chunks": {"by_copies": [0, 0], "wanted_copies": 1}}`,
 			"DEGRADED: no chunks yet\n"},
 		{`{` + noLeader + `, "without_leader": {"master": "m1"}}`,
 			"UNAVAILABLE: no master leads\n- no master leads: wait\nthe state of chunkservers, replicas and mounts is not " +

@@ -30,7 +30,7 @@ func (s *statusReport) addLocalFacts(ctx context.Context) {
 	defer cancel()
 	mounts := s.findLocalMounts(ctx)
 	s.LostFound, s.LostFoundAbove = findSalvagedDirs(ctx, mounts)
-	s.addInstallation(describeInstallation(mounts))
+	s.PlanUpgrade(describeInstallation(mounts))
 	s.nameStoppedPrograms()
 }
 

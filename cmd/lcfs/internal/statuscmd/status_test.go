@@ -29,7 +29,7 @@ func TestStatusEscapesText(t *testing.T) {
 func TestStatusText(t *testing.T) {
 	for _, c := range [][2]string{
 		{`{"chunks": {"total": 3, "healthy": 2, "under_replicated": 1}}`,
-			"HEALTHY: of 3 chunks 2 have all replicas, 1 have fewer, 0 are damaged\n"}, // an older master
+			"HEALTHY: of 3 chunks 2 have all replicas, 1 have fewer, 0 are damaged\n"},
 		{`{"chunks": {"by_copies": [0, 0, 0], "wanted_copies": 2}}`, "HEALTHY: no chunks yet\n"},
 		{`{"chunks": {"healthy": 7, "by_copies": [0, 0, 0, 7], "wanted_copies": 3}}`,
 			"HEALTHY: 7 chunks with all 3 replicas\n"},
@@ -47,8 +47,8 @@ func TestStatusText(t *testing.T) {
 				"moving chunks from a, b to c: 4.88 KiB left\n"},
 		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 3}, "space": {"free": 2048, "copies": 2},
 			"masters": [{"id": "m", "alive": true, "addr": "x:1", "host": "a"}],
-			"chunkservers": [{"id": "c-10", "state": "dead", "addr": "x:2", "host": "b"},
-				{"id": "c-2", "state": "alive", "addr": "x:3", "host": "c"}]}`,
+			"chunkservers": [{"id": "c-2", "state": "alive", "addr": "x:3", "host": "c"},
+				{"id": "c-10", "state": "dead", "addr": "x:2", "host": "b"}]}`,
 			"HEALTHY: no chunks yet\nspace: 2 KiB free for files, with 2 replicas of each\n" +
 				"master       m     alive  x:1  a  \n" +
 				"chunkserver  c-2   alive  x:3  c      \nchunkserver  c-10  dead   x:2  b      \n"},
@@ -58,10 +58,6 @@ func TestStatusText(t *testing.T) {
 			"HEALTHY: no chunks yet\n" +
 				"chunkserver  a          disks: 3 KiB of 8 KiB used, fast: 1 KiB of 2 KiB with the last 9d  \n" +
 				"chunkserver  b          disks: 3 KiB of 8 KiB used, fast: 1 KiB of 2 KiB                   \n"},
-		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 1}, "sessions": [{"mount": "/a", "host": "h", "state": "live"},
-			{"mount": "/b", "host": "i", "state": "live", "forgeable": true}]}`,
-			"HEALTHY: no chunks yet\nmount  /a  live    h    \n" +
-				"mount  /b  live    i    lcfs 0.2 or older: update it, as removed members can forge what it reads and writes\n"},
 		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 1}, "sessions": [{"mount": "/a", "host": "h", "state": "live",
 			"takeover": {"at": "` + time.Date(2026, 12, 21, 22, 11, 4, 0, time.Local).UTC().Format(time.RFC3339) + `",
 				"count": 3, "crash": true, "why": "killed"}}]}`,

@@ -7,37 +7,14 @@ import (
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/internal/status"
-	"lcfs/internal/version"
+	"lcfs/pkg/version"
 )
 
 // maxRestarts is the number of commands that the text lists. The JSON has all.
 const maxRestarts = 10
 
-// addInstallation plans the upgrade again, since the masters do not know a version that is
-// installed but runs nowhere yet.
-func (s *statusReport) addInstallation(here status.Installation) {
-	author := s.Leader()
-	if s.Leaderless != nil {
-		author = s.Leaderless.Master
-	}
-	for i := range s.Masters {
-		if m := &s.Masters[i]; m.ID == author && m.Version == "" { // from 0.4 on, a master knows its own
-			m.Version, s.oldAuthor = version.Unreported, m.Name()
-		}
-	}
-	if here.Command != "" { // one process has all roles, so nothing is left to find out
-		s.oldAuthor = ""
-	}
-	s.PlanUpgrade(here)
-}
-
 // printUpgrade prints the restarts that remain, with their commands.
 func (s *statusReport) printUpgrade(w io.Writer) {
-	if s.oldAuthor != "" {
-		fmt.Fprintf(w, "versions: %s runs lcfs %s, and cannot tell which other servers and mounts need a restart; "+
-			"restart that master last, and skip the servers that you have upgraded already\n",
-			cli.Escape(s.oldAuthor), version.Unreported)
-	}
 	u := s.Upgrade
 	if u == nil {
 		return

@@ -115,7 +115,7 @@ func (a *Master) DialLocal() (wire.AdminClient, func(), error) {
 		if err != nil {
 			return nil, nil, cli.Fail(what, err, "")
 		}
-		return wire.NewAdminClient(conn), func() { conn.Close() }, nil
+		return client.NewAdmin(conn, "the master in "+dir), func() { conn.Close() }, nil
 	}
 	return nil, nil, a.noMasterError()
 }

@@ -185,8 +185,8 @@ func (a *Master) useMount(p *daemon.Client) error {
 		return cli.Fail("choose a cluster", ErrMountedCopy, "")
 	case p.DataDir != "":
 		a.dataDir, a.masters = p.DataDir, nil
-	case p.IdentityDir == "":
-		return cli.Fail("ask the process behind the mount", daemon.ErrOlder, "unmount, and mount again")
+	case p.CheckVersion() != nil:
+		return cli.Fail("ask the process behind the mount", p.CheckVersion(), "")
 	case runs && local == clusterID(p) && a.volume == "":
 		a.masters = nil
 	default:
@@ -215,19 +215,8 @@ func (a *Master) localCluster() (id string, runs bool) {
 	return id, false
 }
 
-// clusterID returns the id of the cluster of a mount's process, or "" if an older process does not
-// tell it.
-func clusterID(p *daemon.Client) string {
-	if p.IdentityDir != "" {
-		return filepath.Base(p.IdentityDir)
-	}
-	if p.DataDir != "" {
-		if identity, err := pki.Load(filepath.Join(p.DataDir, "master")); err == nil {
-			return identity.CID.String()
-		}
-	}
-	return ""
-}
+// clusterID returns the id of the cluster of a mount's process.
+func clusterID(p *daemon.Client) string { return filepath.Base(p.IdentityDir) }
 
 // findProcessAround returns the process behind the mount that contains path. It does not enter that
 // mount, unless path is a link.

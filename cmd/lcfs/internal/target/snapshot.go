@@ -9,7 +9,7 @@ import (
 )
 
 // CheckWhen warns if w means a time although a snapshot of the mount has this name. It returns the
-// snapshots, or false if w is no time or the mount does not list them, as up to lcfs 0.4.
+// snapshots, or false if w is no time or the mount does not list them.
 func CheckWhen(cmd *cobra.Command, p *daemon.Client, q daemon.Request, w when.When) ([]when.Snapshot, bool) {
 	if w.Time.IsZero() {
 		return nil, false

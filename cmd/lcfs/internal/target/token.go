@@ -2,7 +2,6 @@ package target
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -32,17 +31,7 @@ func (a *Master) CreateTokenIn(ctx context.Context, volume string, role lcfs.Rol
 	defer cancel()
 	reply, err := c.CreateToken(ctx, &wire.CreateTokenRequest{Role: uint32(role), Ttl: int64(ttl), Uses: uses,
 		Volume: volume})
-	err = wire.FromStatus(err)
-	if err == nil && reply.Volume != volume { // nobody gets this token, which is for the first volume
-		return "", cli.Fail(what, errors.New("the leader runs an older lcfs, which knows only one volume"),
-			"upgrade the masters")
-	}
-	if role == lcfs.RoleMachine && lcfs.KindOf(err) == lcfs.Invalid && pki.CheckTokenLimits(ttl, int(uses)) == nil ||
-		err == nil && uses > max(reply.Uses, 1) {
-		return "", cli.Fail(what, errors.New("a master runs lcfs 0.2 or older, whose tokens are for one role and one use"),
-			"upgrade the masters, or give --role and no --uses")
-	}
-	return reply.GetToken(), cli.Fail(what, err, "")
+	return reply.GetToken(), cli.Fail(what, wire.FromStatus(err), "")
 }
 
 // PrintToken prints a new token alone, or with its details as JSON.

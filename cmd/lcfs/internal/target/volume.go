@@ -70,14 +70,8 @@ func (k *Volume) chooseProcess(ctx context.Context) (*daemon.Client, daemon.Requ
 		}
 	}
 	volumes := map[string]bool{}
-	// A volume and its restored copy differ only in the cluster, which older processes do not tell.
-	told := !slices.ContainsFunc(all, func(p *daemon.Client) bool { return clusterID(p) == "" })
-	volumeOf := func(p *daemon.Client) string {
-		if told || p.IsCopy {
-			return clusterID(p) + p.Volume
-		}
-		return p.Volume
-	}
+	// A volume and its restored copy differ only in the cluster.
+	volumeOf := func(p *daemon.Client) string { return clusterID(p) + p.Volume }
 	for _, p := range all {
 		if slices.Contains(p.Mounts, here) {
 			volumes = map[string]bool{volumeOf(p): true}

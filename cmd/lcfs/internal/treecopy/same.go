@@ -49,8 +49,7 @@ func (r *Restorer) compareContent(ctx context.Context, from, is sourceFile) stri
 	return ""
 }
 
-// sharesBytes reports whether the mount finds the same stored bytes in two files of one size. With
-// a mount of lcfs 0.4 or older, it trusts the time of change.
+// sharesBytes reports whether the mount finds the same stored bytes in two files of one size.
 func sharesBytes(from, is sourceFile) bool {
 	name, untouched := filecmp.ExtentsDigest, isOriginal(from.Stat_t, is.Stat_t) && from.Ctim == is.Ctim
 	if untouched {
@@ -59,7 +58,7 @@ func sharesBytes(from, is sourceFile) bool {
 	var digests [2][sha256.Size]byte
 	for i, f := range []sourceFile{from, is} {
 		if _, err := unix.Lgetxattr(f.dir.procPath(f.name), name, digests[i][:]); err != nil {
-			return untouched && errors.Is(err, unix.ENOTSUP)
+			return false
 		}
 	}
 	return digests[0] == digests[1]

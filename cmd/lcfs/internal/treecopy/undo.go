@@ -175,8 +175,8 @@ func (u stepRunner) findFile(want undoplan.File, mustExist bool) (f sourceFile, 
 	case want.Path == "":
 		ok = true
 	case want.Snapshot != "":
-		// A newer snapshot may have got the name. A mount of 0.4 sends no ctime.
-		ok = !IsPresent(f.Stat_t) && f.Ino&ownBits == want.Ino && cmp.Or(want.Ctime, f.Ctim.Nano()) == f.Ctim.Nano()
+		// A newer snapshot may have got the name.
+		ok = !IsPresent(f.Stat_t) && f.Ino&ownBits == want.Ino && want.Ctime == f.Ctim.Nano()
 	case want.Ino == 0:
 		ok = mustExist && f.Ino == u.findMade(want.Path)
 	default:

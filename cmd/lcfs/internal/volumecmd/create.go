@@ -74,8 +74,6 @@ func (o *options) chooseRemedy(name string, err error) string {
 	case lcfs.Limit:
 		return fmt.Sprintf("a cluster can have %d further volumes, and %d projects with them: remove one",
 			lcfs.MaxVolumes, lcfs.MaxProjects)
-	case lcfs.VersionMismatch:
-		return "upgrade all masters; 'lcfs status' shows their versions"
 	case lcfs.Busy:
 		return "they are building their indexes"
 	}

@@ -33,9 +33,9 @@ func TestVersionOfScripts(t *testing.T) {
 	}
 	out, err := exec.Command("bash", "-ec", `. ../../scripts/lib.sh; unset "${!GIT_@}"; root=$0
 export TZ=XXX-5 GIT_CONFIG_GLOBAL=/dev/null GIT_COMMITTER_DATE=2026-12-28T09:24:05+02:00
-install -D version.go "$0/internal/version/version.go"; cd "$0"; version
+install -D version.go "$0/pkg/version/version.go"; cd "$0"; version
 git init -q; git add .; git -c user.name=a -c user.email=a@b commit -qm a
-{ version; echo >>internal/version/version.go; version; } | sed "s/$(git rev-parse --short=8 HEAD)/01234567/"`,
+{ version; echo >>pkg/version/version.go; version; } | sed "s/$(git rev-parse --short=8 HEAD)/01234567/"`,
 		t.TempDir()).CombinedOutput()
 	if want := Release + "\n" + example + "\n" + example + ".dirty\n"; err != nil || string(out) != want {
 		t.Errorf("the versions are\n%swant\n%s(%v)", out, want, err)
