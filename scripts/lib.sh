@@ -11,9 +11,9 @@ tool_cache=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/lcfs-tools
 
 # This release of Go builds packages and images, as it has no known vulnerabilities, and serves where Go is missing or
 # too old. Its sums are at https://sum.golang.org/lookup/golang.org/toolchain@v0.0.1-RELEASE.linux-ARCH.
-go_release=go1.26.11
-go_sum_amd64=h1:KyINmJ/FQdKRmDYGuTAAXkumyeR2DyUlSNHZj7XaLFg=
-go_sum_arm64=h1:GFS9FmglLJxMwOSuun3qb8tBjpr8ibzOkt8tBrRLrnk=
+go_release=go1.27.5
+go_sum_amd64=h1:sPYjVmg/vHAi/rEghTfQ5CSKqd8QbAv6L5gH4KGPkms=
+go_sum_arm64=h1:xqtd9UKflCdYzddKKf91/hK230lMTqlPHPimV/aLMlw=
 
 die() {
   echo "${0##*/}: $*" >&2
