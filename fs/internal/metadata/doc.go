@@ -169,7 +169,8 @@
 // With Config.Shared, leases, promises and pending changes have records (inherit_records.go). The
 // next process sends the changes without caching them, and reads no row until the masters have
 // answered them all (inherit.go). If they are lost, their own rows describe them to the LossHandler
-// (inherit_describe.go). An open inode has a record once it is written to or doubted.
+// (inherit_describe.go). If the masters refuse a batch with cargo, its changes leave again without
+// the cargo. An open inode has a record once it is written to or doubted.
 //
 // # Locks and goroutines
 //

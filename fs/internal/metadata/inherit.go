@@ -39,32 +39,71 @@ func (v *DB) Inherit(resend Resend) ([]*Promise, error) {
 		v.fetch.spares.watchLease(dir, l, func() bool { return l.used || !v.fetch.isFar() })
 	}
 	v.inheritKernelHolds()
-	var last uint64 // order of the last command
+	var last *batch // of the last command
 	for _, r := range j.shared.Inherited(handover.Command) {
 		b, cmd, err := j.readCommand(r)
 		if err != nil {
 			return nil, err
 		}
-		last = r.Order()
+		last = b
 		j.adoptInheritedBatch(b)
 		if j.trackInFlight(b); !b.alone {
 			j.order.appendBatch(b, cmd.Seq)
 		}
 		resend(cmd, func(r *wire.Result, err error) { j.handleAnswer(b, r, err) })
 	}
+	if err := j.inheritChanges(last); err != nil {
+		return nil, err
+	}
+	return v.inheritPromises(), nil
+}
+
+// inheritChanges sends the changes that are in no command. last is the batch of the last command,
+// or nil. No change follows a command with cargo, so then all changes are its own.
+func (j *journal) inheritChanges(last *batch) error {
+	hasCargo := last != nil && last.command.Word(commandHasCargo) != 0
 	next, nodes := newBatch(), map[lcfs.Ino]*Node{}
 	for _, r := range j.shared.Inherited(handover.Change) {
-		if r.Order() < last {
+		isSuperseded := last != nil && !hasCargo && r.Order() < last.command.Order()
+		if isSuperseded {
 			r.Drop()
 		} else if err := j.readChange(next, nodes, r); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if !next.isEmpty() {
+	if hasCargo {
+		last.withoutCargo = next
+	} else if !next.isEmpty() {
 		j.adoptInheritedBatch(next)
 		j.sendBatch(next, j.master.Queue)
 	}
-	return v.inheritPromises(), nil
+	return nil
+}
+
+// concludeInheritedCargo is concludeCargo for a batch of the previous process. After a refusal, it
+// sends the changes alone, and returns true; b then ends with their answer. The bytes follow with
+// the other inherited ones.
+func (j *journal) concludeInheritedCargo(b *batch, err error) (isSentAgain bool) {
+	changes := b.withoutCargo
+	hasSessionEnded := b.lost || lcfs.KindOf(err) == lcfs.Fenced
+	if err == nil || hasSessionEnded {
+		changes.dropChangeRecords()
+		return false
+	}
+	b.command.Drop() // the records of the changes count again
+	j.order.last = nil
+	if changes.isEmpty() {
+		close(b.done)
+	} else {
+		changes.answered = func(err error) {
+			b.err = err
+			close(b.done)
+		}
+		j.adoptInheritedBatch(changes)
+		j.sendBatch(changes, j.master.Submit)
+	}
+	j.noteInheritedAnswer()
+	return true
 }
 
 // TakeoverSettled returns a channel that is closed once the masters have answered the pending

@@ -33,6 +33,7 @@ const (
 	commandSeq = iota
 	commandAlone
 	commandAfter
+	commandHasCargo // the records of its changes have stayed; see concludeCargo
 )
 
 // completionMark says that a change completes a request; see handover.Note.
@@ -143,7 +144,7 @@ func (j *journal) recordChange() {
 
 // recordCommand records the command of a batch before it is sent. The masters end a session that
 // sends other bytes under the same number, so the next process cannot build the command again. The
-// record supersedes all earlier records of changes.
+// record supersedes all earlier records of changes, unless the masters refuse its cargo.
 func (j *journal) recordCommand(b *batch, seq uint64, cmd *wire.Command) {
 	if j.shared == nil {
 		return
@@ -164,6 +165,7 @@ func (j *journal) recordCommand(b *batch, seq uint64, cmd *wire.Command) {
 	b.command.Init(commandSeq, seq)
 	b.command.Init(commandAlone, handover.Flag(b.alone))
 	b.command.Init(commandAfter, cmd.After)
+	b.command.Init(commandHasCargo, handover.Flag(b.undo != nil))
 	b.command.Show(handover.Command)
 	_ = j.fault.At("journal.built")
 }

@@ -94,6 +94,9 @@ func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 	if b.undo != nil && j.concludeCargo(b, err) {
 		return
 	}
+	if b.withoutCargo != nil && j.concludeInheritedCargo(b, err) {
+		return
+	}
 	defer j.advanceCargo()
 	if err == nil && len(r.GetFreed()) > 0 {
 		err = j.dropFreedInodes(b, r)

@@ -72,6 +72,8 @@ type batch struct {
 	command   handover.Record
 	marks     []completionMark // of a change that is sent alone
 	inherited bool             // the batch is one of the previous process
+	// withoutCargo has only the changes of an inherited batch with cargo; nil for other batches.
+	withoutCargo *batch
 }
 
 // change holds a row before and after the batch.

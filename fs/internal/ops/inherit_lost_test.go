@@ -151,6 +151,46 @@ func testSalvageInherited(t *testing.T, built bool, end func(*process, *testing.
 	}
 }
 
+// TestInheritedCargo kills a process while a batch with the bytes of a closed file is in flight. If
+// the masters refuse the batch because the chunk is closed by now, no change may be lost with it.
+func TestInheritedCargo(t *testing.T) {
+	for name, refusal := range map[string]lcfs.Kind{"applied": 0, "chunk is closed": lcfs.ChunkClosed} {
+		t.Run(name, inVirtualTime(func(t *testing.T) {
+			w, p, dir := startAlone(t)
+			p.cutOff(t)
+			p.dead = make(chan struct{})
+			ino := p.asMount().create(t, dir, "new", meta.TypeFile|0o644)
+			p.asMount().write(t, ino, 0, "text")
+			p.asMount().create(t, dir, "done", meta.TypeFile|0o644)
+			p.buildCommand()
+			time.Sleep(time.Second)
+			pass, cargoes := w.Refuse, 0
+			w.Refuse = func(c *meta.Commit) lcfs.Kind {
+				if len(c.Dentries) > 0 && len(c.Extents) > 0 {
+					if cargoes++; refusal != 0 {
+						return refusal
+					}
+				}
+				return pass(c)
+			}
+			memory := p.memory.Heir(t)
+			close(p.dead)
+			p.data.Close()
+			p = w.startProcess(t, p.Conn, memory)
+			defer p.stop()
+			must(t, p.vol.SyncAll(bg))
+			if cargoes != 1 {
+				t.Errorf("the masters got %d batches with cargo", cargoes)
+			}
+			other := w.mount(t, false)
+			other.wantNames(t, dir, "done", "new")
+			if got := other.read(t, other.openFile(t, ino)); string(got) != "text" {
+				t.Errorf("the file has %q", got)
+			}
+		}))
+	}
+}
+
 // TestSalvageInheritedRefused has the masters refuse an inherited change, within the session.
 func TestSalvageInheritedRefused(t *testing.T) {
 	harness.RunInVirtualTime(t, func(t *testing.T) {

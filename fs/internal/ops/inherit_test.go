@@ -40,11 +40,19 @@ type process struct {
 
 	dying  bool // commands are built, but not sent; guarded by the lock of names
 	flying sync.WaitGroup
+
+	dead chan struct{} // if not nil, closing it fails the unsent commands, so that their goroutines end
 }
 
 func (p *process) Submit(build func(lcfs.SessionID, uint64) *wire.Command, done func(*wire.Result, error)) {
 	if p.dying {
 		build(lcfs.SessionID{1}, 1<<32)
+		if p.dead != nil {
+			go func() {
+				<-p.dead
+				done(nil, lcfs.Fenced)
+			}()
+		}
 		return
 	}
 	p.flying.Add(1)
