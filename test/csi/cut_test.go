@@ -75,6 +75,23 @@ func TestReportedCutIsLost(t *testing.T) {
 	d.snapshot("s", "a")
 }
 
+// TestLostCutFreesItsName: a controller has failed to finish a lost snapshot, and another one
+// deletes it. The first must not give that error to a new snapshot of the same name.
+func TestLostCutFreesItsName(t *testing.T) {
+	r := newRig(t)
+	d := r.startDriver(0, "--only", "controller")
+	d.createCrowded("a")
+	d.cutAndDie("s", "a")
+	shared.Kill(t, "mount-1")
+	shared.Up(t)
+	d.restart("")
+	other := r.startDriver(0, "--only", "controller")
+	r.wantCode("the repeated call", other.trySnapshot("s", "a"), codes.DataLoss)
+	other.deleteCut("s")
+	r.awaitOnly("volumes/a")
+	d.snapshot("s", "a")
+}
+
 // deleteCut deletes a snapshot. Like an orchestrator, it repeats an aborted call.
 func (d *driver) deleteCut(id string) {
 	d.Helper()

@@ -53,6 +53,8 @@ type job struct {
 	done  chan struct{}
 	err   error
 	ended time.Time // zero while the job runs; guarded by controller.mu
+
+	resumesCut bool // the sweeper has begun the job, for a note
 }
 
 func (j *job) announceCut(note record) {
@@ -113,6 +115,9 @@ func (c *controller) ensureEntry(ctx context.Context, o order) (entry, error) {
 	}
 	if j.err != nil {
 		c.forgetJob(key, j)
+		if c.isForDeletedCut(key, j) {
+			return c.ensureEntry(ctx, o)
+		}
 		return entry{}, j.err
 	}
 	e, err := c.store.loadEntry(key.in, key.id)
@@ -120,6 +125,16 @@ func (c *controller) ensureEntry(ctx context.Context, o order) (entry, error) {
 		return e, status.Error(codes.AlreadyExists, err.Error())
 	}
 	return e, retryableError(err)
+}
+
+// isForDeletedCut reports whether the sweeper began a job for a snapshot that is deleted by now.
+// Its error says nothing about a new snapshot of that name.
+func (c *controller) isForDeletedCut(key jobKey, j *job) bool {
+	if !j.resumesCut {
+		return false
+	}
+	_, err := c.store.loadWith(c.store.loadListed, key.in, key.id)
+	return isMissing(err)
 }
 
 // retryableError marks an error after which the entry may exist. The code tells the caller to
@@ -142,7 +157,7 @@ func (c *controller) joinJob(key jobKey, o order) (*job, error) {
 		return nil, status.Errorf(codes.Unavailable, "%d volumes and snapshots are in the making; ask again", maxJobs)
 	}
 	ctx, stop := context.WithCancel(c.life)
-	j := &job{stop: stop, cut: make(chan struct{}), done: make(chan struct{})}
+	j := &job{stop: stop, cut: make(chan struct{}), done: make(chan struct{}), resumesCut: o.Cut != ""}
 	c.jobs[key], o.job = j, j
 	go func() {
 		defer close(j.done)
