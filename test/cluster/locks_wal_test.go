@@ -34,7 +34,9 @@ func refuseSecondMount(t *testing.T, d sharedDir) {
 	var refused sync.WaitGroup
 	for _, name := range []string{"db", "db?readonly_shm=1"} {
 		refused.Go(func() {
-			out, _ := exec.Command("sqlite3", "file:"+d.desktop+"/"+name, "select * from t").CombinedOutput()
+			// as on a local disk, a program that closes the database makes it busy for a moment
+			out, _ := exec.Command("sqlite3", "-cmd", ".timeout 60000", "file:"+d.desktop+"/"+name,
+				"select * from t").CombinedOutput()
 			if !strings.Contains(string(out), "locking protocol") {
 				t.Errorf("%s on the second mount says %q", name, out)
 			}
