@@ -60,7 +60,7 @@ func testProjectReports(t *testing.T) {
 	ids := f.makeProjectDirs(1001)
 	last := ids[len(ids)-1]
 	f.must(&wire.Command{Body: &wire.Command_SetProject{SetProject: &wire.SetProject{Project: uint64(last),
-		Bytes: proto.Int64(7), Files: proto.Int64(1), Label: proto.String("films")}}})
+		Bytes: proto.Int64(7), Files: proto.Int64(1), Label: new("films")}}})
 
 	s := ask()
 	if !slices.EqualFunc(s.Projects, ids, func(p status.Project, id lcfs.ProjectID) bool { return p.ID == id }) {

@@ -134,9 +134,9 @@ func testProjectCommands(t *testing.T) {
 	f := newProjectMount(t, m, owner)
 	id, top := f.project(lcfs.RootIno, 10)
 	f.must(setProjectCommand(&wire.SetProject{Project: id, Bytes: proto.Int64(500), Replicas: proto.Uint32(3),
-		NoSnapshots: proto.Bool(true), Label: proto.String("films")}))
+		NoSnapshots: new(true), Label: new("films")}))
 	for _, bad := range []*wire.SetProject{{Replicas: proto.Uint32(256 + 1)}, {Bytes: proto.Int64(-1)},
-		{Files: proto.Int64(lcfs.MaxQuota + 1)}, {Label: proto.String(strings.Repeat("x", 1<<16+1))}} {
+		{Files: proto.Int64(lcfs.MaxQuota + 1)}, {Label: new(strings.Repeat("x", 1<<16+1))}} {
 		if bad.Project = id; f.do(setProjectCommand(bad)).Kind != uint32(lcfs.Invalid) {
 			t.Errorf("not refused: %.80v", bad)
 		}

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"lcfs/internal/status"
@@ -104,7 +103,7 @@ func testGuestCalls(t *testing.T) {
 		for h, hidden := range map[*household][]string{first: {"builds", "client-v"},
 			builds: {first.identity.ID, lcfs.ProjectID(first.projectID).String(), "cs-1", "master-"}} {
 			b := mustGet(dialAdminAs(t, m, h.identity).Status(t.Context(),
-				&wire.StatusRequest{Volume: proto.Uint32(uint32(payroll.volume))})).Json
+				&wire.StatusRequest{Volume: new(uint32(payroll.volume))})).Json
 			for _, word := range append(hidden, "payrol", payroll.identity.ID) {
 				if bytes.Contains(b, []byte(word)) {
 					t.Errorf("%s shows %s to %s: %s", m.self.ID, word, h.identity.ID, b)

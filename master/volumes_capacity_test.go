@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"lcfs/internal/status"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/report"
@@ -177,7 +175,7 @@ func testFullestVoterCounts(t *testing.T) {
 
 	for quota, want := range map[int64]bool{10 << 20: false, 500 << 20: true} {
 		made := mustGet(m.newAdminService(true).CreateVolume(t.Context(), &wire.CreateVolumeRequest{
-			Name: fmt.Sprint("v", quota), Rules: &wire.SetProject{Bytes: proto.Int64(quota)}}))
+			Name: fmt.Sprint("v", quota), Rules: &wire.SetProject{Bytes: new(quota)}}))
 		if strings.Contains(made.Warning, "small has 64 MiB") != want {
 			t.Errorf("a quota of %d bytes gets the warning %q", quota, made.Warning)
 		}

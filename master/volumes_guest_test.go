@@ -90,7 +90,7 @@ func (h *household) fill() {
 	h.must(commit(&meta.Commit{Inodes: []meta.Inode{{Ino: root, FID: h.ring.RootFID(), Mode: meta.TypeDir, V: 1,
 		Parent: root, Auth: h.mark}}}))
 	h.projectID, h.dir = h.project(root, 1<<40)
-	h.must(setProjectCommand(&wire.SetProject{Project: h.projectID, Label: proto.String(string(h.mark))}))
+	h.must(setProjectCommand(&wire.SetProject{Project: h.projectID, Label: new(string(h.mark))}))
 	h.chunk = h.must(&wire.Command{Body: &wire.Command_OpenChunk{
 		OpenChunk: &wire.OpenChunk{Suite: 1, Salt: h.mark, Vid: h.mark}}}).Rows.Chunks[0].Id
 	file, orphan, redo := h.newFile(h.dir), h.newFile(h.dir), bytes.Repeat(h.mark, 8)

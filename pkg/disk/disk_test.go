@@ -120,7 +120,7 @@ func TestCrashKeepsWhatWasSynced(t *testing.T) {
 		if got == nil {
 			got, renamed = read(t, c, "d/b"), true
 		}
-		for s := 0; s < 4; s++ { // within a sector it is all or nothing
+		for s := range 4 { // within a sector it is all or nothing
 			part := got[s*SectorSize : (s+1)*SectorSize]
 			if s > 0 && s < 3 && bytes.Count(part, part[:1]) != SectorSize {
 				t.Fatalf("seed %d: sector %d is torn", seed, s)

@@ -19,7 +19,7 @@ import (
 func playScript(t *testing.T, tab *Table, text string) {
 	t.Helper()
 	owners := map[string]string{} // of the request with this number
-	for _, line := range strings.Split(strings.TrimSpace(text), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
 		event, want, _ := strings.Cut(line, "->")
 		f := append(strings.Fields(event), "", "", "", "")
 		l := Lock{Owner: parseOwner(f[1]), Write: strings.HasPrefix(f[2], "w"), Flock: strings.HasSuffix(f[2], "flock"),

@@ -201,7 +201,7 @@ func textWidth(texts ...string) (width float64) {
 
 // wrapText breaks a text into lines of at most this width.
 func wrapText(text string, width float64) (lines []string) {
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		if last := len(lines) - 1; last >= 0 && textWidth(lines[last]+" "+word) <= width {
 			lines[last] += " " + word
 		} else {

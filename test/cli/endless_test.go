@@ -26,8 +26,8 @@ func TestEndlessInput(t *testing.T) {
 		"mount --keys-from @/masters @/mnt":             "more than 1 MiB",
 		"mount --keys-from @/identity.pem @/mnt":        "more than 1 MiB",
 		"key protect --new-passphrase-file /dev/zero":   "more than 4096 bytes",
-		"key recovery":                       "more than 4096 bytes",
-		"chunkserver --join - --disk @/disk": "token",
+		"key recovery":                                  "more than 4096 bytes",
+		"chunkserver --join - --disk @/disk":            "token",
 	} {
 		cmd := h.command(strings.Fields(args)...)
 		zero, err := os.Open("/dev/zero")

@@ -113,7 +113,7 @@ func checkStatus(t *testing.T, c *Cluster) {
 			t.Errorf("%s is %v", list, got[list])
 			continue
 		}
-		for _, field := range strings.Fields(fields) {
+		for field := range strings.FieldsSeq(fields) {
 			if _, ok := object[field]; !ok {
 				t.Errorf("%s has no %s: %v", list, field, object)
 			}

@@ -343,8 +343,7 @@ func (c *Cluster) Status() (Status, error) {
 	if err := json.Unmarshal(out, &s); err == nil {
 		return s, nil
 	}
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("%w: %s", err, exit.Stderr)
 	}
 	return s, err

@@ -207,7 +207,7 @@ func TestXattrs(t *testing.T) {
 		n, err := unix.Listxattr(path, buf)
 		must(t, err)
 		var names []string
-		for _, name := range bytes.Split(bytes.TrimSuffix(buf[:n], []byte{0}), []byte{0}) {
+		for name := range bytes.SplitSeq(bytes.TrimSuffix(buf[:n], []byte{0}), []byte{0}) {
 			if bytes.HasPrefix(name, []byte("user.")) {
 				names = append(names, string(name))
 			}

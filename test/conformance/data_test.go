@@ -115,7 +115,7 @@ func TestAppend(t *testing.T) {
 	content, err := os.ReadFile(f.Name())
 	must(t, err)
 	var next [writers]int
-	for _, line := range strings.Split(strings.TrimSuffix(string(content), "\n"), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSuffix(string(content), "\n"), "\n") {
 		var w, r int
 		if _, err := fmt.Sscanf(line, "%d %d", &w, &r); err != nil || w >= writers || len(line) != 108 || r != next[w] {
 			t.Fatalf("torn or misplaced record %q", line)

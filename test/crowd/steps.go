@@ -2,6 +2,7 @@ package crowd
 
 import (
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -105,10 +106,8 @@ func (p *program) openRandomFile(flags int) *held {
 }
 
 func (p *program) closeUnlessHeld(h *held) {
-	for _, other := range p.held {
-		if h == other {
-			return
-		}
+	if slices.Contains(p.held, h) {
+		return
 	}
 	p.must(h.Close(), "close %s", h.Name())
 }

@@ -57,7 +57,7 @@ func TestCheckThreats(t *testing.T) {
 // checkThreats returns a line for each test that is missing or not named.
 func checkThreats(text string, exists func(pkg, test string) bool) (problems []string) {
 	held, pkg := false, ""
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		row := strings.HasPrefix(line, "|")
 		if !row || header.MatchString(line) {
 			held = row

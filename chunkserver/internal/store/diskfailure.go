@@ -180,8 +180,7 @@ func (d *disk) describeProblem() (why string) {
 
 // describeCause returns the reason for an error, on one line and without file names.
 func describeCause(err error) string {
-	var errno unix.Errno
-	if errors.As(err, &errno) {
+	if errno, ok := errors.AsType[unix.Errno](err); ok {
 		return errno.Error()
 	}
 	var e *lcfs.Error

@@ -316,7 +316,7 @@ func runProgram(t *testing.T, name string, args ...string) string {
 // numbersPrintedBy returns those that a program prints.
 func numbersPrintedBy(t *testing.T, name string, args ...string) (all []int64) {
 	t.Helper()
-	for _, word := range strings.Fields(runProgram(t, name, args...)) {
+	for word := range strings.FieldsSeq(runProgram(t, name, args...)) {
 		if n, err := strconv.ParseInt(word, 10, 64); err == nil {
 			all = append(all, n)
 		}

@@ -3,6 +3,7 @@ package ops_test
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 
 	"lcfs/fs/internal/filedata"
@@ -97,12 +98,7 @@ func TestTimes(t *testing.T) {
 }
 
 func contains(list []lcfs.Ino, ino lcfs.Ino) bool {
-	for _, i := range list {
-		if i == ino {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(list, ino)
 }
 
 // TestOwner has a directory hand its group on if it is setgid, and the right to do so to

@@ -1,6 +1,7 @@
 package chunkservers
 
 import (
+	"maps"
 	"time"
 
 	"lcfs/master/internal/state"
@@ -72,9 +73,7 @@ func (i *inventory) findDifferences(found map[lcfs.ChunkID]heldReplica, ranges [
 			d.lost = true
 		}
 	})
-	for id, h := range found {
-		d.unknown[id] = h
-	}
+	maps.Copy(d.unknown, found)
 }
 
 // eachChunk calls f for each chunk that has a replica on the server, according to the state.

@@ -22,7 +22,7 @@ var guessedDirs = []lcfs.Ino{1}
 func newGuessTable() *guessTable {
 	g := &guessTable{now: time.Unix(1000, 0)}
 	g.Table = New(g.now, term, nil)
-	for _, name := range strings.Split("abcdef", "") {
+	for name := range strings.SplitSeq("abcdef", "") {
 		g.Hello(g.now, sid(name), 0)
 		g.BeginWake(sid(name))
 		g.Claim(g.now, sid(name), nil)
@@ -36,7 +36,7 @@ func (g *guessTable) isOpen(lcfs.Ino, lcfs.SessionID) bool { return g.open }
 func (g *guessTable) playEvents(events string) {
 	for event := range strings.FieldsSeq(events) {
 		names, what, _ := strings.Cut(event, ":")
-		for _, name := range strings.Split(names, "") {
+		for name := range strings.SplitSeq(names, "") {
 			g.playEvent(sid(name), what)
 		}
 	}

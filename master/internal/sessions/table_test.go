@@ -19,7 +19,7 @@ func run(t *testing.T, known, script string) {
 	t.Helper()
 	start := time.Unix(1000, 0)
 	var ids []lcfs.SessionID
-	for _, k := range strings.Fields(known) {
+	for k := range strings.FieldsSeq(known) {
 		ids = append(ids, sid(k))
 	}
 	tab := New(start, term, ids)

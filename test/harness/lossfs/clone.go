@@ -2,6 +2,7 @@ package lossfs
 
 import (
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,12 +29,8 @@ func (j *journal) clone(from, to string, power bool, seed uint64) (err error) {
 		}
 	}
 	if power {
-		for ino, f := range c.journal.files {
-			j.files[ino] = f
-		}
-		for ino, fd := range c.journal.dirs {
-			j.dirs[ino] = fd
-		}
+		maps.Copy(j.files, c.journal.files)
+		maps.Copy(j.dirs, c.journal.dirs)
 		j.names = append(j.names, c.journal.names...)
 		return nil
 	}

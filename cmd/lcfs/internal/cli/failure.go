@@ -52,8 +52,7 @@ func Fail(what string, err error, remedy string) error {
 	if err == nil {
 		return nil
 	}
-	var f *Failure
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*Failure](err); ok {
 		return f
 	}
 	why, own := splitReason(err)
@@ -96,8 +95,7 @@ func InnermostError(err error) error {
 
 // WithoutPath strips the path from err, for messages that already name the file.
 func WithoutPath(err error) error {
-	var e *fs.PathError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return e.Err
 	}
 	return err

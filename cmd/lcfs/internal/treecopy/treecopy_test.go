@@ -276,7 +276,7 @@ func TestRestoreKilled(t *testing.T) {
 		if got[path] != w && strings.HasPrefix(w, "mode 100") {
 			t.Errorf("%s is not as it was: %.100s", path, got[path])
 		}
-		if was := strings.Split(w, ",")[0]; !strings.HasPrefix(got[path], was) {
+		if was, _, _ := strings.Cut(w, ","); !strings.HasPrefix(got[path], was) {
 			t.Errorf("%s: %.50s, not %s", path, got[path], was)
 		}
 	}

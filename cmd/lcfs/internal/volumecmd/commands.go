@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
@@ -94,10 +93,10 @@ func (o *options) fetchVolume(name string) (*status.Volume, *status.Cluster, err
 func encodeRules(c fs.ProjectChange) *wire.SetProject {
 	rules := &wire.SetProject{Bytes: c.Bytes, Files: c.Files}
 	if c.Replicas != nil {
-		rules.Replicas = proto.Uint32(uint32(*c.Replicas))
+		rules.Replicas = new(uint32(*c.Replicas))
 	}
 	if c.Snapshots != nil {
-		rules.NoSnapshots = proto.Bool(!*c.Snapshots)
+		rules.NoSnapshots = new(!*c.Snapshots)
 	}
 	return rules
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -84,9 +85,7 @@ func (m *model) crash(d *disk.Mem) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := crashed{d.Crash(m.rnd), map[uint64]*raft.Log{}}
-	for i, e := range m.entries {
-		c.entries[i] = e
-	}
+	maps.Copy(c.entries, m.entries)
 	m.cuts = append(m.cuts, c)
 }
 
@@ -248,7 +247,7 @@ func TestLogFindsFlippedBits(t *testing.T) {
 	refused := 0
 	for _, s := range l.segments {
 		name := filepath.Join("log", segmentName(s.number))
-		for off := int64(0); off < 4<<10; off++ {
+		for off := range int64(4 << 10) {
 			c := d.Crash(nil)
 			f, err := c.OpenFile(name, os.O_RDWR, 0)
 			if err != nil {
