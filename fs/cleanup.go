@@ -9,6 +9,7 @@ import (
 	"lcfs/fs/internal/edits"
 	"lcfs/internal/undoplan"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/version"
 )
 
 // FindOpenFiles returns a machine for each of the inodes that is open. It serves 'lcfs clean-up'.
@@ -34,6 +35,9 @@ func (v *Volume) NameMachine(ctx context.Context) (string, error) {
 
 // JudgeAside returns one page of verdicts. It serves 'lcfs clean-up'.
 func (v *Volume) JudgeAside(ctx context.Context, q undoplan.AsideRequest) (*undoplan.AsidePage, error) {
+	if q.Machine != "" && !q.SkipsSearch { // that command would remove files without a snapshot
+		return nil, version.Mismatch("clean up", "this command", "0.5").WithRemedy("use the mount's version")
+	}
 	return readWithSnapshots(ctx, v, resumption{}, func(all []SnapshotInfo) (_ *undoplan.AsidePage, err error) {
 		cfg := v.prepareAside(q, all, v.newEditReader())
 		if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {

@@ -94,6 +94,11 @@ func (l *laptop) setAsideAndJudge(name string, q undoplan.AsideRequest) *undopla
 	q.Now = time.Now()
 	must(l, l.root.Rename(name, undoplan.AsideName(name, q.Now, 0)))
 	must(l, l.v.Sync(bg))
+	older := q
+	older.SkipsSearch = false
+	if _, err := l.v.JudgeAside(bg, older); lcfs.KindOf(err) != lcfs.VersionMismatch {
+		l.Errorf("the request of 0.5 gets %v", err)
+	}
 	page, err := l.v.JudgeAside(bg, q)
 	must(l, err)
 	return page
@@ -102,7 +107,7 @@ func (l *laptop) setAsideAndJudge(name string, q undoplan.AsideRequest) *undopla
 // writeOffline writes the file a in an outage, before and after --since. The session then ends, so
 // the bytes go to lost+found. It returns the request of the clean-up.
 func (l *laptop) writeOffline(end string) undoplan.AsideRequest {
-	q := undoplan.AsideRequest{Machine: "creator", Snapshot: "s"}
+	q := undoplan.AsideRequest{Machine: "creator", Snapshot: "s", SkipsSearch: true}
 	takeSnapshot(l.T, l.v, q.Snapshot)
 	must(l, l.shutDown())
 	began := time.Now()

@@ -9,6 +9,7 @@ import (
 	"lcfs/internal/status"
 	"lcfs/master/internal/report"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
 	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 	"lcfs/test/harness"
@@ -93,4 +94,19 @@ func testOlderPeersAreRefused(t *testing.T) {
 	if isServed || !strings.Contains(fmt.Sprint(s.Reasons), remedy) {
 		t.Errorf("the status has %+v, %+v and %+v", s.Mounts, s.Chunkservers, s.Reasons)
 	}
+}
+
+// TestOlderClientLeavesToken sends the request of a client of 0.3, and then that of today's.
+func TestOlderClientLeavesToken(t *testing.T) { inVirtualTime(t, testOlderClientLeavesToken) }
+
+func testOlderClientLeavesToken(t *testing.T) {
+	m, _ := startNew(t, testConfig(t))
+	token, issuer := sharedToken(t, m, lcfs.RoleClient, 1), m.leading.Load().issuer
+	_, csr, _ := pki.NewKeyAndCSR()
+	q := &wire.EnrolRequest{Secret: token.Secret[:], Role: uint32(token.Role), Csr: csr}
+	if _, err := issuer.Enrol(q); lcfs.KindOf(err) != lcfs.VersionMismatch {
+		t.Fatalf("the old client joins with %v", err)
+	}
+	q.Volumes = true
+	mustGet(issuer.Enrol(q))
 }

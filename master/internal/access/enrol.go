@@ -15,6 +15,7 @@ import (
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
@@ -43,14 +44,17 @@ type Issuer struct {
 	invitations mailboxes
 }
 
-// Enrol uses a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist;
-// Limit if a token of lcfs.RoleMachine admits no further master; Busy if the
+// Enrol uses a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist,
+// VersionMismatch; Limit if a token of lcfs.RoleMachine admits no further master; Busy if the
 // token's volume is suspended.
 func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	const op = "enrol"
 	role := lcfs.Role(r.Role)
 	if r.Role > uint32(lcfs.RoleClient) {
 		return nil, lcfs.Errorf(op, lcfs.Invalid, "role %d", r.Role)
+	}
+	if !r.Volumes { // it would use the token up, and file the certificate under the wrong volume
+		return nil, version.Refuse(op, "this machine", version.Unreported)
 	}
 	i.enrolling.Lock()
 	defer i.enrolling.Unlock()

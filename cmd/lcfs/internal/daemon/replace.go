@@ -93,7 +93,8 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	if r.To, err = s.cfg.Probe(ctx, binary); err != nil {
 		return r, lcfs.Errorf(op, lcfs.IO, "the new worker has failed: %w", err)
 	}
-	if version.IsOlder(r.To, version.LastRelease) {
+	namesNoRelease := version.Parse(r.To).Release == "" // as up to 0.3
+	if namesNoRelease || version.IsOlder(r.To, version.LastRelease) {
 		return r, lcfs.Errorf(op, lcfs.VersionMismatch, "a mount can go back only to lcfs %s", version.LastRelease)
 	}
 	s.flushMounts(ctx)
