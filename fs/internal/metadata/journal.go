@@ -91,10 +91,7 @@ func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 	defer j.cache.mu.Unlock()
 	delete(j.inFlight, b)
 	j.sent -= len(b.touched)
-	if b.undo != nil && j.concludeCargo(b, err) {
-		return
-	}
-	if b.withoutCargo != nil && j.concludeInheritedCargo(b, err) {
+	if j.concludeAnyCargo(b, err) {
 		return
 	}
 	defer j.advanceCargo()

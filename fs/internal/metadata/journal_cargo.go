@@ -219,6 +219,14 @@ func (j *journal) sendWithCargo() {
 	j.sendBatch(b, j.master.Submit)
 }
 
+// concludeAnyCargo reports whether b had a cargo that was refused, so that its changes leave again.
+func (j *journal) concludeAnyCargo(b *batch, err error) bool {
+	if b.withoutCargo != nil {
+		return j.concludeInheritedCargo(b, err)
+	}
+	return b.undo != nil && j.concludeCargo(b, err)
+}
+
 // concludeCargo handles the answer to a batch with cargo. Extents and chunks can be refused in a
 // healthy mount, and the changes must not be lost with them. concludeCargo then makes b the next
 // batch again, and returns true.
