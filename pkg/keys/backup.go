@@ -20,6 +20,7 @@ func (k *Keyring) EncryptBackup(w io.Writer) (io.WriteCloser, error) {
 	if len(k.slots) == 0 {
 		return nil, lcfs.Errorf(op, lcfs.Corrupt, "the keyring has no slot")
 	}
+	//lint:ignore SA1019 the stored keys are X25519
 	r, err := age.ParseX25519Recipient(k.slots[0].Recipient) // slot 0 is the creator's
 	if err != nil {
 		return nil, lcfs.E(op, lcfs.Corrupt, err)

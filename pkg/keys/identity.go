@@ -33,6 +33,7 @@ type Identity struct {
 
 // NewIdentity generates an identity without a root key.
 func NewIdentity() (*Identity, error) {
+	//lint:ignore SA1019 the stored keys are X25519
 	slot, err := age.GenerateX25519Identity()
 	if err != nil {
 		return nil, lcfs.E("make identity", lcfs.Other, err)

@@ -188,6 +188,7 @@ func (k *Keyring) addSlot(s Slot, set keySet) error {
 
 // fillSlot puts the newest keys of set into the slot.
 func (k *Keyring) fillSlot(s *Slot, set keySet) error {
+	//lint:ignore SA1019 the stored keys are X25519
 	r, err := age.ParseX25519Recipient(s.Recipient)
 	if err != nil {
 		return lcfs.E("give keys to a slot", lcfs.Invalid, err)

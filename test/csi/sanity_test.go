@@ -16,6 +16,7 @@ import (
 // lacking matches the reasons for which csi-sanity may skip a spec: the optional calls that the
 // driver does not offer.
 var lacking = regexp.MustCompile(`^(Controller ?(Publish|Unpublish).*|Node(Stage|Unstage|Expand)Volume|.*Health|` +
+	`ControllerGetNodeInfo|NodeGetInfo.controller_get_node_info field|` +
 	`.*Modify ?[Vv]olume|GetSnapshot|GroupControllerService|SNAPSHOT_ACCESSIBILITY_CONSTRAINTS) not supported$`)
 
 // leastPassed is the number of specs for the driver's capabilities.

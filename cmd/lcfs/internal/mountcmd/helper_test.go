@@ -54,7 +54,7 @@ func TestTableOptions(t *testing.T) {
 	}
 	for option, want := range map[string]string{
 		"colour=red": `there is no option "colour"`, "ready-fd=3": `there is no option "ready-fd"`,
-		"zone": "zone wants a value: zone=…", "replicas=many": `replicas cannot be "many": invalid syntax`,
+		"zone": "zone wants a value: zone=…", "replicas=many": `replicas cannot be "many": must be an integer`,
 	} {
 		if _, err := set("-o", "rw,"+option); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", option, err, want)
