@@ -13,7 +13,8 @@ import (
 // third must get the lead back. One standby stays for the later actions.
 func (r *rig) letStandbyLead() {
 	program := filepath.Join(r.Dir, "standby")
-	r.Must(os.WriteFile(program, fmt.Appendf(nil, "#!/bin/sh\nexec %q \"$@\" --standby\n", r.Command().Path), 0o755))
+	const script = "#!/bin/sh\n[ \"$1\" != master ] || set -- \"$@\" --standby\nexec %q \"$@\"\n"
+	r.Must(os.WriteFile(program, fmt.Appendf(nil, script, r.Command().Path), 0o755))
 	heir := r.Leader()
 	standbys := slices.DeleteFunc(r.listServers("master"), func(name string) bool { return name == heir })
 	for _, name := range standbys {
