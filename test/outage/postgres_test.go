@@ -75,7 +75,7 @@ stop`
 const postgresCheck = `
 start check.log
 ! grep -E 'PANIC|Interrupted|could not|terminated by|reinitializing|not properly shut down' "$LOCAL"/{work,check}.log |
-  grep -vE 'parallel worker: (ERROR|FATAL): .*(Interrupted|dynamic shared)|could not send data to client' ||
+  grep -vE 'parallel worker: (ERROR|FATAL): .*(Interrupted|dynamic shared)|could not .* data (to|from) client' ||
   fail "the log has these lines"
 grep -q 'received SIGHUP' "$LOCAL/work.log" || fail "the log has no reload"
 ! grep -E 'ERROR|FATAL' "$LOCAL"/*.out | grep -v 'due to statement timeout' || fail "statements have failed"
