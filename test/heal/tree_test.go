@@ -26,7 +26,9 @@ func TestTree(t *testing.T) {
 	if os.Getenv("LCFS_TEST_MOMENTS") != "" {
 		sources = filepath.Dir(sources)
 	}
-	want, err := cluster.Manifest(sources)
+	local := filepath.Join(t.TempDir(), "copy") // CopyFS makes files writable, and Go's own may not be
+	w.Must(os.CopyFS(local, os.DirFS(sources)))
+	want, err := cluster.Manifest(local)
 	w.Must(err)
 	same := func(mount, n int) error {
 		got, err := cluster.Manifest(filepath.Join(w.Mounts[mount], fmt.Sprint(n)))
