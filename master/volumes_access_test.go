@@ -61,7 +61,7 @@ var guestCalls = map[string][2]lcfs.Kind{
 	"AwaitGuest":       {lcfs.Invalid, lcfs.Unavailable},
 	"CloseInvitation":  {lcfs.Invalid, lcfs.Unavailable},
 	"AnswerInvitation": {lcfs.Invalid, lcfs.Unavailable},
-	"Enrol":            {lcfs.Invalid, lcfs.Unavailable},
+	"Enrol":            {lcfs.VersionMismatch, lcfs.Unavailable},
 	"Precheck":         {lcfs.Invalid, lcfs.Invalid},
 	"Renew":            {0, lcfs.Unavailable},
 }

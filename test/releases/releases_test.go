@@ -57,8 +57,8 @@ func TestOldProgramsAtNewMasters(t *testing.T) {
 	r.ExpectLoss(t, "mount-1") // the new leader may end the session that it refuses
 	r.install("", "mount-2")
 	laptop := r.openFile(0, "laptop")
+	laptop.Expect("echo pending >&3", "") // it stays for 5 s; without the masters, the write could wait
 	r.install("", servers...)
-	laptop.Expect("echo pending >&3", "")
 	r.install(cluster.Release05, "master-3", "chunkserver-3")
 	switchOnMaster, switchOnChunkserver := r.switchOff("master-3"), r.switchOff("chunkserver-3")
 	r.Up(t)
@@ -103,9 +103,9 @@ func TestStoppedClusterOfRelease04(t *testing.T) {
 	r := newRig(t, cluster.Release04, cluster.Release04, cluster.Release05)
 	r.ExpectLoss(t, "mount-1", "mount-2")
 	stays, leaves := r.openFile(0, "stays"), r.openFile(1, "leaves")
-	r.install("", servers...)
 	stays.Expect("echo pending >&3", "")
 	leaves.Expect("echo unsent >&3", "")
+	r.install("", servers...)
 	leaves.End()
 	_ = r.command(cluster.Release05, "umount", "--force", r.Mounts[1]).Run() // fails, as changes are unsent
 	r.install("", "mount-2")

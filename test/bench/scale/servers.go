@@ -19,6 +19,7 @@ import (
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/version"
 	"lcfs/pkg/wire"
 )
 
@@ -99,7 +100,7 @@ func (s *chunkserver) attachToMaster(ctx context.Context, master *client.Visit) 
 	master.Reached()
 	_ = stream.Send(&wire.Report{Body: &wire.Report_Attach{Attach: &wire.Attach{Boot: 1, Addr: s.addr,
 		Version: "lcfs 1", Incarnation: s.last.Incarnation, Term: s.last.Term, Proof: s.last.Proof,
-		Servers: s.known, Usage: fakeUsage()}}})
+		Servers: s.known, Usage: fakeUsage(), Build: version.Current()}}})
 	first, err := stream.Recv()
 	if err != nil {
 		if leader, refused := wire.SaidLeader(stream); refused {
