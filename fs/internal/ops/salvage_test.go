@@ -248,9 +248,10 @@ func testSalvageRefused(t *testing.T) {
 	m.grantVolumeLease()
 	dir := m.create(t, root, "dir", meta.TypeDir|0o755)
 	must(t, m.SyncAll(bg))
-	pass, full := w.Refuse, true
+	var hasRoom atomic.Bool // a commit of bytes may still be under way when it changes
+	pass := w.Refuse
 	w.Refuse = func(c *meta.Commit) lcfs.Kind {
-		if full && len(c.Dentries) > 0 {
+		if !hasRoom.Load() && len(c.Dentries) > 0 {
 			return lcfs.NoSpace
 		}
 		return pass(c)
@@ -262,7 +263,7 @@ func testSalvageRefused(t *testing.T) {
 	m.create(t, sub, "below", meta.TypeFile|0o600)
 	m.conn.Resume()
 	wantKind(t, "sync", m.SyncNames(bg, dir), lcfs.NoSpace)
-	full = false
+	hasRoom.Store(true)
 	must(t, m.keeper.Save(bg))
 	files, _ := w.readLostFound(t)
 	want := map[string]string{"dir": "40755 0 ", "dir/new": "100600 0 text", "dir/sub": "40700 0 ",
