@@ -144,7 +144,7 @@ func testInheritAppend(t *testing.T) {
 		var note handover.Note
 		note.Begin(p.memory.Memory, 4)
 		ctx := context.WithValue(t.Context(), handover.NoteKey{}, &note)
-		if err := p.d.WriteAtEnd(ctx, 2, fid, Rules{}, 100, make([]byte, 50), 5); err != nil {
+		if err := p.d.WriteAtEnd(ctx, 2, fid, Rules{}, 100, make([]byte, 50), 5, p.d.MarkLosses()); err != nil {
 			t.Fatal(err)
 		}
 		withLockedFile(p.d, 2, func(f *file) { f.record.Set(fileRequest, 4) })

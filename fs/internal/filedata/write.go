@@ -63,15 +63,33 @@ func (d *Data) Write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rule
 	return d.write(ctx, ino, fid, rules, off, p, mtime, nil)
 }
 
-// WriteAtEnd is like Write, for an append to a file that ends at off. It marks the handover.Note of
-// ctx as made, so that the next process does not append again.
-func (d *Data) WriteAtEnd(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, off int64, p []byte,
-	mtime int64) error {
-	return d.write(ctx, ino, fid, rules, off, p, mtime, handover.NoteOf(ctx))
+// ErrEndMoved is the error of a WriteAtEnd that has written nothing, because the file may end
+// elsewhere by now.
+var ErrEndMoved = lcfs.Errorf("append", lcfs.Conflict, "the end of the file may have moved")
+
+// LossMark stands for a time without a loss and without the end of a session. Within such a time,
+// only programs of this mount move the end of a file that has a write lease.
+type LossMark struct{ session, losses uint64 }
+
+// MarkLosses returns the present LossMark.
+func (d *Data) MarkLosses() LossMark { return LossMark{d.cfg.Meta.Session(), d.cfg.Losses.Count()} }
+
+func (d *Data) isCurrent(mark LossMark) bool {
+	return mark == d.MarkLosses() && mark.session >= d.firstLiveSession.Load()
 }
 
+// WriteAtEnd is like Write, for an append to a file that ends at off. The caller takes mark before
+// it checks its write lease and reads off. WriteAtEnd returns ErrEndMoved if mark is outdated after
+// all waits. Otherwise it marks the handover.Note of ctx as made, so that the next process does not
+// append again.
+func (d *Data) WriteAtEnd(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, off int64, p []byte,
+	mtime int64, mark LossMark) error {
+	return d.write(ctx, ino, fid, rules, off, p, mtime, &mark)
+}
+
+// write is WriteAtEnd, or Write if mark is nil.
 func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, off int64, p []byte, mtime int64,
-	note *handover.Note) error {
+	mark *LossMark) error {
 	if len(p) == 0 {
 		return nil
 	}
@@ -94,6 +112,15 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rule
 		return err
 	}
 	defer f.mu.Unlock()
+	var note *handover.Note
+	if mark != nil {
+		if !d.isCurrent(*mark) {
+			interrupt.GuardOf(ctx).WithdrawChange()
+			d.mem.add(who, -counted)
+			return ErrEndMoved
+		}
+		note = handover.NoteOf(ctx)
+	}
 	f.recordWriteForTakeover(fid, mtime, rules)
 	f.party, f.lastWrite = who, d.writes.Add(1)
 	waiting := d.mem.add(who, f.writeOnce(note, off, p)-counted)

@@ -38,8 +38,8 @@ func (d *Data) GuardStores(inos []lcfs.Ino, since int64) (end func()) {
 	}
 }
 
-// NoteSessionEnd lets the jobs of guarded files try again in the next session. Call it before the
-// commands of the current session fail.
+// NoteSessionEnd lets the jobs of guarded files try again in the next session, and outdates every
+// LossMark. Call it before the commands of the current session fail.
 func (d *Data) NoteSessionEnd() { d.firstLiveSession.Store(d.cfg.Meta.Session() + 1) }
 
 // NoteRollback makes all guarded stores count as overtaken, after the masters have gone back. Their

@@ -233,28 +233,39 @@ func (o *openFiles) claimAndWrite(ctx context.Context, f File, off int64, p []by
 	return int(fits), o.append(ctx, f, rules, p[:fits], &claim)
 }
 
-// append writes at the end of a file. Under a write lease that is the current end; otherwise it is
-// the end at the time of the commit.
+// append writes at the end of a file. Under a write lease that is the current end. Without one, or
+// if that end may have moved while the call waited, it is the end at the time of the commit.
 func (o *openFiles) append(ctx context.Context, f File, rules filedata.Rules, p []byte, claim *quota.Claim) error {
 	if err := awaitSteps(ctx, o.sentAppends.list(f.Ino)); err != nil {
 		return err
 	}
-	done := o.leasedAppends.begin(f.Ino)
-	if !o.db.Owns(f.Ino) {
-		done()
-		held, end := *claim, o.sentAppends.begin(f.Ino)
-		*claim = quota.Claim{}
-		return o.data.Append(ctx, f.Ino, f.FID, rules, p, o.db.Now(), func() {
-			held.End()
-			end()
-		})
+	if err := o.appendUnderLease(ctx, f, rules, p); err != filedata.ErrEndMoved {
+		return err
 	}
-	defer done()
+	if err := f.Heard.Write(); err != nil { // earlier bytes may have been lost while the call waited
+		return err
+	}
+	held, end := *claim, o.sentAppends.begin(f.Ino)
+	*claim = quota.Claim{}
+	return o.data.Append(ctx, f.Ino, f.FID, rules, p, o.db.Now(), func() {
+		held.End()
+		end()
+	})
+}
+
+// appendUnderLease writes at the current end of a file. It returns filedata.ErrEndMoved if the
+// mount cannot know that end.
+func (o *openFiles) appendUnderLease(ctx context.Context, f File, rules filedata.Rules, p []byte) error {
+	defer o.leasedAppends.begin(f.Ino)()
+	mark := o.data.MarkLosses()
+	if !o.db.Owns(f.Ino) {
+		return filedata.ErrEndMoved
+	}
 	a, err := o.inodes.GetAttr(ctx, f.Ino)
 	if err != nil {
 		return err
 	}
-	return o.data.WriteAtEnd(ctx, f.Ino, f.FID, rules, a.Size, p, o.db.Now())
+	return o.data.WriteAtEnd(ctx, f.Ino, f.FID, rules, a.Size, p, o.db.Now(), mark)
 }
 
 // Appended waits for the appends in progress, which may have found the end of their file under a
