@@ -98,11 +98,12 @@ func (r *rig) keepAppending(mount, path string) (stop func()) {
 }
 
 // checkChanges runs 'lcfs log' or 'lcfs undo', and compares the sorted changes that it lists. The
-// command has to fail if, and only if, it lists a conflict.
+// command has to fail if, and only if, it lists a conflict. A recent snapshot may fall between a
+// file's creation and its bytes, which then count as a further change.
 func (r *rig) checkChanges(args []string, want ...string) {
 	r.note("  lcfs %s", strings.Join(args, " "))
 	var report struct {
-		Changes []struct{ Change, Action, Path string }
+		Changes []struct{ Change, Action, Path, Snapshot string }
 		Counts  struct{ Conflict int }
 		Failed  []any
 	}
@@ -110,8 +111,17 @@ func (r *rig) checkChanges(args []string, want ...string) {
 	if json.Unmarshal(out, &report) != nil || len(report.Failed) > 0 || (err != nil) != (report.Counts.Conflict > 0) {
 		r.Fatalf("lcfs %s prints %s (%v)", args[0], out, err)
 	}
+	addedIn := map[string]string{}
+	for _, c := range report.Changes {
+		if c.Change == "added" {
+			addedIn[c.Path] = c.Snapshot
+		}
+	}
 	var got []string
 	for _, c := range report.Changes {
+		if first := addedIn[c.Path]; c.Change == "changed" && first != "" && first != c.Snapshot {
+			continue
+		}
 		got = append(got, cmp.Or(c.Change, c.Action)+" "+filepath.Base(c.Path))
 	}
 	slices.Sort(got)
