@@ -33,6 +33,13 @@ type farFiles struct {
 func withFarFiles(t *testing.T, dirs, each, size int, test func(*testing.T, *farFiles)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t).withData(t)
+		var isFar atomic.Bool // the writer may still use the cluster after its flush
+		w.cluster.Fail = func(chunktest.Op, lcfs.ChunkID) error {
+			if isFar.Load() {
+				time.Sleep(fileTrip)
+			}
+			return nil
+		}
 		f := &farFiles{mount: w.mount(t, false), t: t, w: w, size: size}
 		f.grantVolumeLease()
 		for d := range dirs {
@@ -58,7 +65,7 @@ func withFarFiles(t *testing.T, dirs, each, size int, test func(*testing.T, *far
 			answer(g, rows)
 			time.Sleep(fileTrip)
 		}
-		w.cluster.Fail = func(chunktest.Op, lcfs.ChunkID) error { time.Sleep(fileTrip); return nil }
+		isFar.Store(true)
 		w.line, w.memory = client.Line{RoundTrip: fileTrip, Rate: 2 << 20}, 16<<20
 		f.mount = w.mount(t, false, func(c *metadata.Config) { c.RoundTrip = func() time.Duration { return fileTrip } })
 		f.grantVolumeLease()
