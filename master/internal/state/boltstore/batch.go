@@ -2,14 +2,13 @@ package boltstore
 
 import (
 	"bytes"
-	"math"
 
 	"go.etcd.io/bbolt"
 )
 
 // Batch collects the changes of one transaction. It is fastest with keys in ascending order.
 type Batch interface {
-	Put(key, val []byte) error
+	Put(key, val []byte) error // val may be empty, but not nil
 	Delete(key []byte) error
 }
 
@@ -22,29 +21,29 @@ type boltBatch struct {
 	greatest []byte    // of the keys so far
 	sum      uint64    // see check.go
 	added    int       // bytes of the rows that were put
-
-	shrinking uint64 // the leaf of the last deletion
-	bytesLeft int    // in that leaf
+	leaves   changedLeaves
 }
 
 func (b *boltBatch) Put(key, val []byte) error {
-	b.added += len(key) + len(val) + pageElement
+	b.added += rowSize(key, val)
 	b.subtractOldRow(key)
 	b.sum += RowSum(key, val)
+	b.leaves.resize(b.path, 1, rowSize(key, val))
 	return b.rows.Put(key, val)
 }
 
 func (b *boltBatch) Delete(key []byte) error {
-	val := b.subtractOldRow(key)
-	if val == nil { // many rows come and go between two transactions
+	if !b.subtractOldRow(key) { // many rows come and go between two transactions
 		return nil
 	}
-	b.checkNeighbors(len(key) + len(val) + pageElement)
+	b.leaves.noteDeletion(b.path)
 	return b.rows.Delete(key)
 }
 
-// subtractOldRow subtracts a key's current row from the sum, and returns its value or nil.
-func (b *boltBatch) subtractOldRow(key []byte) (val []byte) {
+// subtractOldRow subtracts a key's current row from the sum and from its leaf. It reports whether
+// the key has a row.
+func (b *boltBatch) subtractOldRow(key []byte) bool {
+	var val []byte
 	b.path = b.old.appendPath(b.path[:0], key)
 	if bytes.Compare(key, b.greatest) > 0 {
 		b.greatest = append(b.greatest[:0], key...)
@@ -52,30 +51,13 @@ func (b *boltBatch) subtractOldRow(key []byte) (val []byte) {
 	} else { // the batch may have changed the row
 		val = b.rows.Get(key)
 	}
-	if val != nil {
-		b.sum -= RowSum(key, val)
+	if val == nil {
+		return false
 	}
-	return val
+	b.sum -= RowSum(key, val)
+	b.leaves.resize(b.path, -1, -rowSize(key, val))
+	return true
 }
 
-// checkNeighbors checks the pages beside the last key's path, once deletions leave its leaf half
-// empty. bbolt merges such a leaf with a neighbor, and then perhaps the branches above. In rare
-// cases it merges further pages; only publishCommit checks those.
-func (b *boltBatch) checkNeighbors(deleted int) {
-	branches, leaf := b.path[:len(b.path)-1], b.path[len(b.path)-1]
-	if leaf.id() != b.shrinking {
-		b.shrinking, b.bytesLeft = leaf.id(), leaf.usedBytes()
-	}
-	b.bytesLeft -= deleted
-	if b.bytesLeft > b.old.file.store.page/2 {
-		return
-	}
-	b.bytesLeft = math.MaxInt // once for each leaf
-	for _, branch := range branches {
-		for _, i := range [...]int{branch.at - 1, branch.at + 1} {
-			if branch.hasElement(i) {
-				b.old.loadPage(branch.child(i))
-			}
-		}
-	}
-}
+// rowSize returns the bytes that a row takes in a leaf.
+func rowSize(key, val []byte) int { return pageElement + len(key) + len(val) }

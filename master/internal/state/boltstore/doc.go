@@ -12,9 +12,9 @@
 //   - Store.Write computes those of its new pages right after the commit.
 //
 // A view compares each page before it uses the page (view.go). A transaction does so before bbolt
-// reads a page (batch.go), and again for all replaced pages before any view sees the commit. After
-// one wrong page, the store refuses new views and transactions. The next Open then has no saved
-// sums, so its full check decides whether the damage has lasted.
+// reads a page (batch.go, merges.go), and again for all replaced pages before any view sees the
+// commit. After one wrong page, the store refuses new views and transactions. The next Open then
+// has no saved sums, so its full check decides whether the damage has lasted.
 //
 // The sums of the pages miss a bit that flips in the heap, between a commit and its sums, or while
 // a view uses a page that it has checked. If that bit is in a stored row, a full check or a scan of

@@ -159,6 +159,7 @@ func (s *Store) Write(f func(b Batch) error) error {
 		if err := f(b); err != nil {
 			return err
 		}
+		b.checkMergePartners()
 		b.rows.FillPercent = s.chooseFill(tx, b.added)
 		s.size.Store(tx.Size())
 		if err := tx.Bucket(sumName).Put(sumName, be.AppendUint64(nil, b.sum)); err != nil {
@@ -183,7 +184,7 @@ func (s *Store) beginBatch(tx *bbolt.Tx) *boltBatch {
 	}
 	old := s.newView(tx)
 	old.loadPage(s.sums.root)
-	return &boltBatch{rows: tx.Bucket(bucketName), old: old, sum: old.storedSum()}
+	return &boltBatch{rows: tx.Bucket(bucketName), old: old, sum: old.storedSum(), leaves: changedLeaves{}}
 }
 
 // commitChanges runs change in a transaction, commits it, and publishes the commit. DB.Update would

@@ -191,8 +191,8 @@ func TestFlippedBits(t *testing.T) {
 			t.Fatalf("flip %d: %s fails with %v", i, finder, err)
 		}
 		found[finder]++
-		if m.hasUnpublishedCommit() { // see TestDamageDuringCommit
-			m = newModelStore(t, uint64(i))
+		if m.hasUnpublishedCommit() {
+			t.Fatalf("flip %d: bbolt has read the page before its check", i)
 		}
 		m.damaged.Store(false)
 		if err := m.checkRows(); err != nil {

@@ -127,6 +127,29 @@ func (v *boltView) appendPath(path []place, key []byte) []place {
 	}
 }
 
+// movePath moves the end of a path to the next element of its level for step 1, and to the previous
+// one for -1. It reports false, and changes nothing, if there is none. Only the top page can be
+// empty.
+func (v *boltView) movePath(path []place, step int) bool {
+	depth := len(path) - 1
+	for depth >= 0 && !path[depth].hasElement(path[depth].at+step) {
+		depth--
+	}
+	if depth < 0 {
+		return false
+	}
+	path[depth].at += step
+	for ; depth+1 < len(path); depth++ {
+		above := &path[depth]
+		below := place{diskPage: v.loadPage(above.child(above.at))}
+		if step < 0 {
+			below.at = below.count - 1
+		}
+		path[depth+1] = below
+	}
+	return true
+}
+
 func (v *boltView) Seek(key []byte) Cursor {
 	c := &boltCursor{view: v, whole: key == nil}
 	c.path = v.appendPath(c.usualPath[:0], key)
@@ -164,27 +187,13 @@ func (c *boltCursor) Prev() {
 	c.moveBy(-1)
 }
 
-// moveBy goes to the next row for step 1, and to the previous one for -1. Only the top page can be
-// empty.
+// moveBy goes to the next row for step 1, and to the previous one for -1.
 func (c *boltCursor) moveBy(step int) {
-	depth := len(c.path) - 1
-	leaf := &c.path[depth]
-	for depth >= 0 && !c.path[depth].hasElement(c.path[depth].at+step) {
-		depth--
-	}
-	if depth < 0 {
+	leaf := &c.path[len(c.path)-1]
+	if !c.view.movePath(c.path, step) {
 		leaf.at = max(-1, min(leaf.at+step, leaf.count))
 		c.key, c.val = nil, nil
 		return
-	}
-	c.path[depth].at += step
-	for ; depth+1 < len(c.path); depth++ {
-		above := &c.path[depth]
-		below := place{diskPage: c.view.loadPage(above.child(above.at))}
-		if step < 0 {
-			below.at = below.count - 1
-		}
-		c.path[depth+1] = below
 	}
 	c.key, c.val = leaf.key(leaf.at), leaf.val(leaf.at)
 }
