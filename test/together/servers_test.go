@@ -10,17 +10,20 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
 	"lcfs/test/cluster"
 )
 
 func (r *rig) dataDir(server string) string { return filepath.Join(r.Dir, "data", server) }
 
-// listServers returns the names of the members with a role, master or chunkserver.
+// listServers returns the names of the members with a role, master or chunkserver. The oldest comes
+// first: a new master may not have the state yet.
 func (r *rig) listServers(role string) (names []string) {
 	marks, _ := filepath.Glob(filepath.Join(r.Dir, "run", role+"-*.joined")) // a valid pattern
 	for _, mark := range marks {
 		names = append(names, strings.TrimSuffix(filepath.Base(mark), ".joined"))
 	}
+	slices.SortFunc(names, func(a, b string) int { return status.CompareIDs(lcfs.ServerID(a), lcfs.ServerID(b)) })
 	return names
 }
 
