@@ -5,6 +5,7 @@ import (
 	"context"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -119,6 +120,40 @@ func testBackupMemory(t *testing.T) {
 	}
 	if file.written < 3*names*size || file.most > before+names*size {
 		t.Errorf("%d bytes written; %d bytes of memory in use, %d before", file.written, file.most, before)
+	}
+}
+
+// TestBackupOnLaggingMaster asks a new master for a backup while the leader is still busy with
+// another new one. The master must name its lag, and send nothing of its own state.
+func TestBackupOnLaggingMaster(t *testing.T) { inVirtualTime(t, testBackupOnLaggingMaster) }
+
+func testBackupOnLaggingMaster(t *testing.T) {
+	c := testConfig(t)
+	c.CatchUp = time.Minute
+	first, _ := startNew(t, c)
+	f := newMount(t, first)
+	f.connect(&wire.Hello{})
+	f.format()
+	var newest *Master
+	for _, id := range []lcfs.ServerID{"master-2", "master-3"} {
+		c := testConfig(t)
+		c.ID = id
+		if err := Join(t.Context(), c, mustGet(first.CreateToken(lcfs.RoleMaster, time.Minute))); err != nil {
+			t.Fatal(err)
+		}
+		newest, _ = start(t, c)
+		time.Sleep(5 * time.Second)
+	}
+	askForBackup := func() error {
+		_, err := mustGet(dialOperator(t, newest).Backup(t.Context(), &wire.BackupRequest{})).Recv()
+		return wire.FromStatus(err)
+	}
+	if err := askForBackup(); err == nil || !strings.Contains(err.Error(), "master-3 lags behind the leader") {
+		t.Errorf("the backup begins with %v", err)
+	}
+	time.Sleep(2 * c.CatchUp)
+	if err := askForBackup(); err != nil {
+		t.Errorf("after the master has caught up: %v", err)
 	}
 }
 

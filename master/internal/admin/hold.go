@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"io"
 	"time"
 
@@ -61,11 +62,15 @@ func (s *Service) beginHold(ctx context.Context, automatic bool) (number uint64,
 	return number, nil
 }
 
+// errLags is the cause of awaitApplied's error.
+var errLags = errors.New("lags behind the leader")
+
 // awaitApplied waits until this master's state has an entry of the log. Kind Unavailable.
 func (s *Service) awaitApplied(ctx context.Context, index uint64) error {
 	for s.Self.State.AppliedIndex() < index {
 		if wait.Sleep(ctx, appliedEvery) != nil {
-			return lcfs.Errorf("begin backup", lcfs.Unavailable, "%s lags behind the leader", s.Self.ID)
+			return lcfs.Errorf("begin backup", lcfs.Unavailable, "%s %w", s.Self.ID, errLags).
+				WithRemedy("repeat this in a minute, or run it on another master")
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -240,10 +241,14 @@ func (s *Service) Scrub(r *wire.ScrubRequest, stream grpc.ServerStreamingServer[
 }
 
 // Backup streams a backup of this master's state. It also does so if the masters cannot hold the
-// backup's chunks: a cluster without a leader may need that backup most.
+// backup's chunks: a cluster without a leader may need that backup most. It refuses if this master
+// lags behind a leader, whose state is newer.
 func (s *Service) Backup(r *wire.BackupRequest, stream grpc.ServerStreamingServer[wire.BackupPart]) error {
 	ctx, first := stream.Context(), &wire.BackupPart{}
 	number, err := s.beginHold(ctx, false)
+	if errors.Is(err, errLags) {
+		return wire.ToStatus(err)
+	}
 	if first.Number = number; err != nil {
 		first.Unheld = err.Error()
 	}
