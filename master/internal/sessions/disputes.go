@@ -25,6 +25,23 @@ type dispute struct {
 	but    lcfs.SessionID
 
 	nextTenure time.Time // no tenure begins before this time
+
+	changed time.Time     // when a session last tried a change
+	cost    time.Duration // how long the last recall of a read lease took
+}
+
+// withholdsReadLeases reports whether the next change may come so soon that a read lease would cost
+// it more than it saves. Recalls of read leases thus take a third of the time at most.
+func (d dispute) withholdsReadLeases(now time.Time) bool { return now.Sub(d.changed) < 2*d.cost }
+
+// noteChange records that a session tries to change inodes under the leases on dirs.
+func (all *disputes) noteChange(now time.Time, dirs []lcfs.Ino) {
+	for _, ino := range dirs {
+		if d, ok := all.of[ino]; ok {
+			d.changed = now
+			all.of[ino] = d
+		}
+	}
 }
 
 // isForgotten reports whether d is forgotten, so that the directory's next dispute starts at

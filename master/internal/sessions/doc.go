@@ -19,8 +19,8 @@
 //
 // A lease that conflicts with another session's request is recalled first. The directory is then in
 // dispute: for a moment only the requesting session can get a lease on it, so that its request gets
-// through. If that happens again soon, no session gets a lease, for longer each time, and the
-// masters serve all requests. So directories that mounts really share cost no recalls.
+// through. If that happens again soon, no session gets a write lease, for longer each time. Read
+// leases come back once the last change is twice as old as their last recall has taken.
 //
 // A mount that is the only one awake for a second gets a write lease on lcfs.WholeVolume in place
 // of all its leases. This volume lease follows the same rules, but covers everything. A mount that

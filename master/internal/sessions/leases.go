@@ -81,6 +81,9 @@ func (t *Table) tryAccess(now time.Time, u dirUse, dirs []lcfs.Ino, patient bool
 		return nil, nil
 	}
 	recalls, free := t.recallConflicting(now, sid, write, dirs, patient)
+	if write {
+		t.disputes.noteChange(now, dirs)
+	}
 	if !free {
 		return nil, recalls
 	}
@@ -206,7 +209,9 @@ func (t *Table) EndAccess(now time.Time, v *Access, done bool,
 // directory, and does not have it yet.
 func (t *Table) canGrantLease(now time.Time, ino lcfs.Ino, v *Access) bool {
 	if d := t.disputes.of[ino]; now.Before(d.until) && d.but != v.sid && !t.earnsTenure(now, ino, v) {
-		return false
+		if v.write || d.withholdsReadLeases(now) {
+			return false
+		}
 	}
 	d := t.dirs[ino]
 	for _, h := range d.holders {
@@ -318,11 +323,14 @@ func (t *Table) ReturnLeases(now time.Time, sid lcfs.SessionID, number uint64, d
 		}
 	}
 	for _, ino := range dirs {
-		t.dropLease(ino, sid)
 		if d, ok := t.disputes.lastAbout(now, ino); ok { // the waiting request gets its turn, however late the return
 			d.until = now.Add(d.length)
+			if s := t.sessions[sid]; s != nil && t.Writer(ino) != sid && !s.recalled[ino].IsZero() {
+				d.changed, d.cost = now, now.Sub(s.recalled[ino])
+			}
 			t.disputes.of[ino] = d
 		}
+		t.dropLease(ino, sid)
 	}
 }
 

@@ -498,9 +498,8 @@ func TestReturningLease(t *testing.T) {
 	}
 }
 
-// TestReaderGivesWay has a mount read all the time what another one changes. It got the directory
-// from that one, so at first it has the leases to itself; but that is over when the other one
-// wants to go on.
+// TestReaderGivesWay has a mount read all the time what another one changes. A recall takes longer
+// than the time between two changes, so the reader gets its lease back only when the changes stop.
 func TestReaderGivesWay(t *testing.T) {
 	now, writer, reader := time.Unix(1000, 0), lcfs.SessionID{1}, lcfs.SessionID{2}
 	tab := New(now, 1, nil)
@@ -512,6 +511,7 @@ func TestReaderGivesWay(t *testing.T) {
 		visit, recalls := tab.BeginAccess(now, who, write, []lcfs.Ino{7})
 		if visit == nil {
 			for _, a := range recalls {
+				now = now.Add(20 * time.Millisecond)
 				tab.ReturnLeases(now, other, 0, a.Dirs)
 			}
 			return false
@@ -531,5 +531,10 @@ func TestReaderGivesWay(t *testing.T) {
 	}
 	if changes < 450 {
 		t.Errorf("%d of 500 changes came through at once", changes)
+	}
+	now = now.Add(50 * time.Millisecond)
+	try(reader, writer, false)
+	if has, _ := tab.Leases(reader); has != 1 {
+		t.Error("the reader has no lease after the changes have stopped")
 	}
 }
