@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94, 0}
 }
 
 type EnrolRequest struct {
@@ -2544,7 +2544,8 @@ type Get struct {
 	Firm    *FirmTurn `protobuf:"bytes,16,opt,name=firm,proto3" json:"firm,omitempty"`               // answer in a turn on `inodes`
 	// Only the committed rows of `inodes`, `names`, `list` and `xattrs`, which may lack a mount's latest
 	// changes. The leader neither recalls nor grants a lease.
-	NoLease       bool `protobuf:"varint,17,opt,name=no_lease,json=noLease,proto3" json:"no_lease,omitempty"`
+	NoLease       bool   `protobuf:"varint,17,opt,name=no_lease,json=noLease,proto3" json:"no_lease,omitempty"`
+	Since         *Since `protobuf:"bytes,18,opt,name=since,proto3" json:"since,omitempty"` // also the directory's record, and Rows.delta; snapshots and no_lease ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2698,6 +2699,152 @@ func (x *Get) GetNoLease() bool {
 	return false
 }
 
+func (x *Get) GetSince() *Since {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+// Since asks what has changed in a directory that the mount has cached.
+type Since struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dir           uint64                 `protobuf:"varint,1,opt,name=dir,proto3" json:"dir,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // for the names that have changed after this version of the directory; 0: none
+	Limit         uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`     // if more name rows have changed, the answer has none; at most 16,384
+	Index         uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`     // for the inodes under its lease that have changed after this log index; 0: none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Since) Reset() {
+	*x = Since{}
+	mi := &file_pkg_wire_control_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Since) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Since) ProtoMessage() {}
+
+func (x *Since) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Since.ProtoReflect.Descriptor instead.
+func (*Since) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Since) GetDir() uint64 {
+	if x != nil {
+		return x.Dir
+	}
+	return 0
+}
+
+func (x *Since) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Since) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *Since) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+// Delta answers Since, as far as the leader remembers. Rows.inodes has the records of some of the
+// changed inodes, and of some inodes behind the added names.
+type Delta struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Removed       [][]byte               `protobuf:"bytes,1,rep,name=removed,proto3" json:"removed,omitempty"` // meta.Dentry; the mount checks both lists against the directory's digest
+	Added         [][]byte               `protobuf:"bytes,2,rep,name=added,proto3" json:"added,omitempty"`
+	HasInodes     bool                   `protobuf:"varint,3,opt,name=has_inodes,json=hasInodes,proto3" json:"has_inodes,omitempty"` // `inodes` is complete
+	Inodes        []uint64               `protobuf:"varint,4,rep,packed,name=inodes,proto3" json:"inodes,omitempty"`                 // without those that have not changed since their creation
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Delta) Reset() {
+	*x = Delta{}
+	mi := &file_pkg_wire_control_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Delta) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Delta) ProtoMessage() {}
+
+func (x *Delta) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Delta.ProtoReflect.Descriptor instead.
+func (*Delta) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Delta) GetRemoved() [][]byte {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
+func (x *Delta) GetAdded() [][]byte {
+	if x != nil {
+		return x.Added
+	}
+	return nil
+}
+
+func (x *Delta) GetHasInodes() bool {
+	if x != nil {
+		return x.HasInodes
+	}
+	return false
+}
+
+func (x *Delta) GetInodes() []uint64 {
+	if x != nil {
+		return x.Inodes
+	}
+	return nil
+}
+
 // FirmTurn asks the leader to refuse other mounts' commits, as Result.leased. The turn ends with a
 // successful commit of this mount on one of its inodes, with Release.turn, or with the stream.
 type FirmTurn struct {
@@ -2711,7 +2858,7 @@ type FirmTurn struct {
 
 func (x *FirmTurn) Reset() {
 	*x = FirmTurn{}
-	mi := &file_pkg_wire_control_proto_msgTypes[17]
+	mi := &file_pkg_wire_control_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2723,7 +2870,7 @@ func (x *FirmTurn) String() string {
 func (*FirmTurn) ProtoMessage() {}
 
 func (x *FirmTurn) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[17]
+	mi := &file_pkg_wire_control_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2736,7 +2883,7 @@ func (x *FirmTurn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirmTurn.ProtoReflect.Descriptor instead.
 func (*FirmTurn) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{17}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FirmTurn) GetNumber() uint64 {
@@ -2770,7 +2917,7 @@ type Name struct {
 
 func (x *Name) Reset() {
 	*x = Name{}
-	mi := &file_pkg_wire_control_proto_msgTypes[18]
+	mi := &file_pkg_wire_control_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2782,7 +2929,7 @@ func (x *Name) String() string {
 func (*Name) ProtoMessage() {}
 
 func (x *Name) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[18]
+	mi := &file_pkg_wire_control_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2795,7 +2942,7 @@ func (x *Name) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Name.ProtoReflect.Descriptor instead.
 func (*Name) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{18}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Name) GetParent() uint64 {
@@ -2831,7 +2978,7 @@ type List struct {
 
 func (x *List) Reset() {
 	*x = List{}
-	mi := &file_pkg_wire_control_proto_msgTypes[19]
+	mi := &file_pkg_wire_control_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +2990,7 @@ func (x *List) String() string {
 func (*List) ProtoMessage() {}
 
 func (x *List) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[19]
+	mi := &file_pkg_wire_control_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +3003,7 @@ func (x *List) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use List.ProtoReflect.Descriptor instead.
 func (*List) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{19}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *List) GetIno() uint64 {
@@ -2914,7 +3061,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_pkg_wire_control_proto_msgTypes[20]
+	mi := &file_pkg_wire_control_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2926,7 +3073,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[20]
+	mi := &file_pkg_wire_control_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2939,7 +3086,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{20}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Listing) GetIno() uint64 {
@@ -2974,7 +3121,7 @@ type WindowRef struct {
 
 func (x *WindowRef) Reset() {
 	*x = WindowRef{}
-	mi := &file_pkg_wire_control_proto_msgTypes[21]
+	mi := &file_pkg_wire_control_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2986,7 +3133,7 @@ func (x *WindowRef) String() string {
 func (*WindowRef) ProtoMessage() {}
 
 func (x *WindowRef) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[21]
+	mi := &file_pkg_wire_control_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2999,7 +3146,7 @@ func (x *WindowRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRef.ProtoReflect.Descriptor instead.
 func (*WindowRef) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{21}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WindowRef) GetIno() uint64 {
@@ -3035,13 +3182,14 @@ type Rows struct {
 	More          bool                   `protobuf:"varint,7,opt,name=more,proto3" json:"more,omitempty"`     // the listing goes on behind its last dentry, or the window behind its last extent
 	Grants        uint64                 `protobuf:"varint,8,opt,name=grants,proto3" json:"grants,omitempty"` // the leader read the rows after it had sent this many Grants on the stream
 	Tree          []*Listing             `protobuf:"bytes,9,rep,name=tree,proto3" json:"tree,omitempty"`
+	Delta         *Delta                 `protobuf:"bytes,10,opt,name=delta,proto3" json:"delta,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rows) Reset() {
 	*x = Rows{}
-	mi := &file_pkg_wire_control_proto_msgTypes[22]
+	mi := &file_pkg_wire_control_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3053,7 +3201,7 @@ func (x *Rows) String() string {
 func (*Rows) ProtoMessage() {}
 
 func (x *Rows) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[22]
+	mi := &file_pkg_wire_control_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3066,7 +3214,7 @@ func (x *Rows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rows.ProtoReflect.Descriptor instead.
 func (*Rows) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{22}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Rows) GetInodes() [][]byte {
@@ -3132,6 +3280,13 @@ func (x *Rows) GetTree() []*Listing {
 	return nil
 }
 
+func (x *Rows) GetDelta() *Delta {
+	if x != nil {
+		return x.Delta
+	}
+	return nil
+}
+
 type FileRow struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ino           uint64                 `protobuf:"varint,1,opt,name=ino,proto3" json:"ino,omitempty"`
@@ -3142,7 +3297,7 @@ type FileRow struct {
 
 func (x *FileRow) Reset() {
 	*x = FileRow{}
-	mi := &file_pkg_wire_control_proto_msgTypes[23]
+	mi := &file_pkg_wire_control_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3154,7 +3309,7 @@ func (x *FileRow) String() string {
 func (*FileRow) ProtoMessage() {}
 
 func (x *FileRow) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[23]
+	mi := &file_pkg_wire_control_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3167,7 +3322,7 @@ func (x *FileRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileRow.ProtoReflect.Descriptor instead.
 func (*FileRow) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{23}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FileRow) GetIno() uint64 {
@@ -3203,7 +3358,7 @@ type ChunkRow struct {
 
 func (x *ChunkRow) Reset() {
 	*x = ChunkRow{}
-	mi := &file_pkg_wire_control_proto_msgTypes[24]
+	mi := &file_pkg_wire_control_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3215,7 +3370,7 @@ func (x *ChunkRow) String() string {
 func (*ChunkRow) ProtoMessage() {}
 
 func (x *ChunkRow) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[24]
+	mi := &file_pkg_wire_control_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3228,7 +3383,7 @@ func (x *ChunkRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChunkRow.ProtoReflect.Descriptor instead.
 func (*ChunkRow) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{24}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ChunkRow) GetId() uint64 {
@@ -3313,7 +3468,7 @@ type Code struct {
 
 func (x *Code) Reset() {
 	*x = Code{}
-	mi := &file_pkg_wire_control_proto_msgTypes[25]
+	mi := &file_pkg_wire_control_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3325,7 +3480,7 @@ func (x *Code) String() string {
 func (*Code) ProtoMessage() {}
 
 func (x *Code) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[25]
+	mi := &file_pkg_wire_control_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3338,7 +3493,7 @@ func (x *Code) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Code.ProtoReflect.Descriptor instead.
 func (*Code) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{25}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Code) GetData() uint32 {
@@ -3376,7 +3531,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_pkg_wire_control_proto_msgTypes[26]
+	mi := &file_pkg_wire_control_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3543,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[26]
+	mi := &file_pkg_wire_control_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3556,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{26}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Replica) GetServer() string {
@@ -3481,7 +3636,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_pkg_wire_control_proto_msgTypes[27]
+	mi := &file_pkg_wire_control_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3493,7 +3648,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[27]
+	mi := &file_pkg_wire_control_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3506,7 +3661,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{27}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Command) GetSeq() uint64 {
@@ -3735,7 +3890,7 @@ type OpenChunk struct {
 
 func (x *OpenChunk) Reset() {
 	*x = OpenChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[28]
+	mi := &file_pkg_wire_control_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +3902,7 @@ func (x *OpenChunk) String() string {
 func (*OpenChunk) ProtoMessage() {}
 
 func (x *OpenChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[28]
+	mi := &file_pkg_wire_control_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +3915,7 @@ func (x *OpenChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenChunk.ProtoReflect.Descriptor instead.
 func (*OpenChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{28}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OpenChunk) GetD() uint32 {
@@ -3831,7 +3986,7 @@ type Compact struct {
 
 func (x *Compact) Reset() {
 	*x = Compact{}
-	mi := &file_pkg_wire_control_proto_msgTypes[29]
+	mi := &file_pkg_wire_control_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3843,7 +3998,7 @@ func (x *Compact) String() string {
 func (*Compact) ProtoMessage() {}
 
 func (x *Compact) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[29]
+	mi := &file_pkg_wire_control_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3856,7 +4011,7 @@ func (x *Compact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compact.ProtoReflect.Descriptor instead.
 func (*Compact) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{29}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Compact) GetChunks() []uint64 {
@@ -3883,7 +4038,7 @@ type CloseChunk struct {
 
 func (x *CloseChunk) Reset() {
 	*x = CloseChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[30]
+	mi := &file_pkg_wire_control_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3895,7 +4050,7 @@ func (x *CloseChunk) String() string {
 func (*CloseChunk) ProtoMessage() {}
 
 func (x *CloseChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[30]
+	mi := &file_pkg_wire_control_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3908,7 +4063,7 @@ func (x *CloseChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseChunk.ProtoReflect.Descriptor instead.
 func (*CloseChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{30}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CloseChunk) GetChunk() uint64 {
@@ -3934,7 +4089,7 @@ type NewRange struct {
 
 func (x *NewRange) Reset() {
 	*x = NewRange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	mi := &file_pkg_wire_control_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3946,7 +4101,7 @@ func (x *NewRange) String() string {
 func (*NewRange) ProtoMessage() {}
 
 func (x *NewRange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	mi := &file_pkg_wire_control_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3959,7 +4114,7 @@ func (x *NewRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewRange.ProtoReflect.Descriptor instead.
 func (*NewRange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{31}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *NewRange) GetInodes() uint32 {
@@ -3978,7 +4133,7 @@ type PutKeyring struct {
 
 func (x *PutKeyring) Reset() {
 	*x = PutKeyring{}
-	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	mi := &file_pkg_wire_control_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +4145,7 @@ func (x *PutKeyring) String() string {
 func (*PutKeyring) ProtoMessage() {}
 
 func (x *PutKeyring) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	mi := &file_pkg_wire_control_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +4158,7 @@ func (x *PutKeyring) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyring.ProtoReflect.Descriptor instead.
 func (*PutKeyring) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{32}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PutKeyring) GetKeyring() []byte {
@@ -4021,7 +4176,7 @@ type EndSession struct {
 
 func (x *EndSession) Reset() {
 	*x = EndSession{}
-	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	mi := &file_pkg_wire_control_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4033,7 +4188,7 @@ func (x *EndSession) String() string {
 func (*EndSession) ProtoMessage() {}
 
 func (x *EndSession) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	mi := &file_pkg_wire_control_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4046,7 +4201,7 @@ func (x *EndSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSession.ProtoReflect.Descriptor instead.
 func (*EndSession) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{33}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{35}
 }
 
 // CreateProject asks for the number of a new project (Result.first). The first directory that the
@@ -4060,7 +4215,7 @@ type CreateProject struct {
 
 func (x *CreateProject) Reset() {
 	*x = CreateProject{}
-	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	mi := &file_pkg_wire_control_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4072,7 +4227,7 @@ func (x *CreateProject) String() string {
 func (*CreateProject) ProtoMessage() {}
 
 func (x *CreateProject) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	mi := &file_pkg_wire_control_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4085,7 +4240,7 @@ func (x *CreateProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateProject.ProtoReflect.Descriptor instead.
 func (*CreateProject) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{34}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{36}
 }
 
 // SetProject changes the fields that are present. 0 means no limit, or as in the outer project.
@@ -4103,7 +4258,7 @@ type SetProject struct {
 
 func (x *SetProject) Reset() {
 	*x = SetProject{}
-	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	mi := &file_pkg_wire_control_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4115,7 +4270,7 @@ func (x *SetProject) String() string {
 func (*SetProject) ProtoMessage() {}
 
 func (x *SetProject) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	mi := &file_pkg_wire_control_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4128,7 +4283,7 @@ func (x *SetProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProject.ProtoReflect.Descriptor instead.
 func (*SetProject) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{35}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetProject) GetProject() uint64 {
@@ -4182,7 +4337,7 @@ type DeleteProject struct {
 
 func (x *DeleteProject) Reset() {
 	*x = DeleteProject{}
-	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	mi := &file_pkg_wire_control_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4194,7 +4349,7 @@ func (x *DeleteProject) String() string {
 func (*DeleteProject) ProtoMessage() {}
 
 func (x *DeleteProject) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	mi := &file_pkg_wire_control_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4207,7 +4362,7 @@ func (x *DeleteProject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteProject.ProtoReflect.Descriptor instead.
 func (*DeleteProject) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{36}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteProject) GetProject() uint64 {
@@ -4227,7 +4382,7 @@ type Amount struct {
 
 func (x *Amount) Reset() {
 	*x = Amount{}
-	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	mi := &file_pkg_wire_control_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4239,7 +4394,7 @@ func (x *Amount) String() string {
 func (*Amount) ProtoMessage() {}
 
 func (x *Amount) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	mi := &file_pkg_wire_control_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4252,7 +4407,7 @@ func (x *Amount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Amount.ProtoReflect.Descriptor instead.
 func (*Amount) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{37}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Amount) GetBytes() int64 {
@@ -4285,7 +4440,7 @@ type ReserveRoom struct {
 
 func (x *ReserveRoom) Reset() {
 	*x = ReserveRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	mi := &file_pkg_wire_control_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4297,7 +4452,7 @@ func (x *ReserveRoom) String() string {
 func (*ReserveRoom) ProtoMessage() {}
 
 func (x *ReserveRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	mi := &file_pkg_wire_control_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4310,7 +4465,7 @@ func (x *ReserveRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRoom.ProtoReflect.Descriptor instead.
 func (*ReserveRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{38}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReserveRoom) GetProject() uint64 {
@@ -4361,7 +4516,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	mi := &file_pkg_wire_control_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4373,7 +4528,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	mi := &file_pkg_wire_control_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4386,7 +4541,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{39}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Reservation) GetHeld() *Amount {
@@ -4436,7 +4591,7 @@ type MakeRoom struct {
 
 func (x *MakeRoom) Reset() {
 	*x = MakeRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	mi := &file_pkg_wire_control_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4448,7 +4603,7 @@ func (x *MakeRoom) String() string {
 func (*MakeRoom) ProtoMessage() {}
 
 func (x *MakeRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	mi := &file_pkg_wire_control_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4461,7 +4616,7 @@ func (x *MakeRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeRoom.ProtoReflect.Descriptor instead.
 func (*MakeRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{40}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MakeRoom) GetProject() uint64 {
@@ -4487,7 +4642,7 @@ type RoomMade struct {
 
 func (x *RoomMade) Reset() {
 	*x = RoomMade{}
-	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	mi := &file_pkg_wire_control_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4654,7 @@ func (x *RoomMade) String() string {
 func (*RoomMade) ProtoMessage() {}
 
 func (x *RoomMade) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	mi := &file_pkg_wire_control_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4667,7 @@ func (x *RoomMade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoomMade.ProtoReflect.Descriptor instead.
 func (*RoomMade) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{41}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RoomMade) GetAgain() bool {
@@ -4532,7 +4687,7 @@ type RecallRoom struct {
 
 func (x *RecallRoom) Reset() {
 	*x = RecallRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	mi := &file_pkg_wire_control_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4544,7 +4699,7 @@ func (x *RecallRoom) String() string {
 func (*RecallRoom) ProtoMessage() {}
 
 func (x *RecallRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	mi := &file_pkg_wire_control_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4557,7 +4712,7 @@ func (x *RecallRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecallRoom.ProtoReflect.Descriptor instead.
 func (*RecallRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{42}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RecallRoom) GetProject() uint64 {
@@ -4578,7 +4733,7 @@ type FindRuling struct {
 
 func (x *FindRuling) Reset() {
 	*x = FindRuling{}
-	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	mi := &file_pkg_wire_control_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +4745,7 @@ func (x *FindRuling) String() string {
 func (*FindRuling) ProtoMessage() {}
 
 func (x *FindRuling) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	mi := &file_pkg_wire_control_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +4758,7 @@ func (x *FindRuling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRuling.ProtoReflect.Descriptor instead.
 func (*FindRuling) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{43}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FindRuling) GetProjects() []uint64 {
@@ -4623,7 +4778,7 @@ type Ruling struct {
 
 func (x *Ruling) Reset() {
 	*x = Ruling{}
-	mi := &file_pkg_wire_control_proto_msgTypes[44]
+	mi := &file_pkg_wire_control_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4635,7 +4790,7 @@ func (x *Ruling) String() string {
 func (*Ruling) ProtoMessage() {}
 
 func (x *Ruling) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[44]
+	mi := &file_pkg_wire_control_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4648,7 +4803,7 @@ func (x *Ruling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ruling.ProtoReflect.Descriptor instead.
 func (*Ruling) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{44}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Ruling) GetProjects() []uint64 {
@@ -4674,7 +4829,7 @@ type ListProjects struct {
 
 func (x *ListProjects) Reset() {
 	*x = ListProjects{}
-	mi := &file_pkg_wire_control_proto_msgTypes[45]
+	mi := &file_pkg_wire_control_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4686,7 +4841,7 @@ func (x *ListProjects) String() string {
 func (*ListProjects) ProtoMessage() {}
 
 func (x *ListProjects) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[45]
+	mi := &file_pkg_wire_control_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4699,7 +4854,7 @@ func (x *ListProjects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProjects.ProtoReflect.Descriptor instead.
 func (*ListProjects) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{45}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListProjects) GetAfter() uint64 {
@@ -4720,7 +4875,7 @@ type Projects struct {
 
 func (x *Projects) Reset() {
 	*x = Projects{}
-	mi := &file_pkg_wire_control_proto_msgTypes[46]
+	mi := &file_pkg_wire_control_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4732,7 +4887,7 @@ func (x *Projects) String() string {
 func (*Projects) ProtoMessage() {}
 
 func (x *Projects) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[46]
+	mi := &file_pkg_wire_control_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4745,7 +4900,7 @@ func (x *Projects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Projects.ProtoReflect.Descriptor instead.
 func (*Projects) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{46}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Projects) GetJson() []byte {
@@ -4780,7 +4935,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_pkg_wire_control_proto_msgTypes[47]
+	mi := &file_pkg_wire_control_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4792,7 +4947,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[47]
+	mi := &file_pkg_wire_control_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4805,7 +4960,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{47}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Result) GetRows() *Rows {
@@ -4867,7 +5022,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_pkg_wire_control_proto_msgTypes[48]
+	mi := &file_pkg_wire_control_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4879,7 +5034,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[48]
+	mi := &file_pkg_wire_control_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4892,7 +5047,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{48}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Release) GetInodes() []uint64 {
@@ -4918,7 +5073,7 @@ type StatFS struct {
 
 func (x *StatFS) Reset() {
 	*x = StatFS{}
-	mi := &file_pkg_wire_control_proto_msgTypes[49]
+	mi := &file_pkg_wire_control_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4930,7 +5085,7 @@ func (x *StatFS) String() string {
 func (*StatFS) ProtoMessage() {}
 
 func (x *StatFS) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[49]
+	mi := &file_pkg_wire_control_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4943,7 +5098,7 @@ func (x *StatFS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFS.ProtoReflect.Descriptor instead.
 func (*StatFS) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{49}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StatFS) GetProject() uint64 {
@@ -4967,7 +5122,7 @@ type StatFSReply struct {
 
 func (x *StatFSReply) Reset() {
 	*x = StatFSReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[50]
+	mi := &file_pkg_wire_control_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4979,7 +5134,7 @@ func (x *StatFSReply) String() string {
 func (*StatFSReply) ProtoMessage() {}
 
 func (x *StatFSReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[50]
+	mi := &file_pkg_wire_control_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4992,7 +5147,7 @@ func (x *StatFSReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFSReply.ProtoReflect.Descriptor instead.
 func (*StatFSReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{50}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StatFSReply) GetCapacity() uint64 {
@@ -5049,7 +5204,7 @@ type Older struct {
 
 func (x *Older) Reset() {
 	*x = Older{}
-	mi := &file_pkg_wire_control_proto_msgTypes[51]
+	mi := &file_pkg_wire_control_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5061,7 +5216,7 @@ func (x *Older) String() string {
 func (*Older) ProtoMessage() {}
 
 func (x *Older) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[51]
+	mi := &file_pkg_wire_control_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5074,7 +5229,7 @@ func (x *Older) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Older.ProtoReflect.Descriptor instead.
 func (*Older) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{51}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Older) GetEpoch() uint32 {
@@ -5111,7 +5266,7 @@ type OlderReply struct {
 
 func (x *OlderReply) Reset() {
 	*x = OlderReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[52]
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5123,7 +5278,7 @@ func (x *OlderReply) String() string {
 func (*OlderReply) ProtoMessage() {}
 
 func (x *OlderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[52]
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5136,7 +5291,7 @@ func (x *OlderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OlderReply.ProtoReflect.Descriptor instead.
 func (*OlderReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *OlderReply) GetInodes() []uint64 {
@@ -5169,7 +5324,7 @@ type Members struct {
 
 func (x *Members) Reset() {
 	*x = Members{}
-	mi := &file_pkg_wire_control_proto_msgTypes[53]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5181,7 +5336,7 @@ func (x *Members) String() string {
 func (*Members) ProtoMessage() {}
 
 func (x *Members) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[53]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5194,7 +5349,7 @@ func (x *Members) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Members.ProtoReflect.Descriptor instead.
 func (*Members) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{53}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
 }
 
 type MembersReply struct {
@@ -5207,7 +5362,7 @@ type MembersReply struct {
 
 func (x *MembersReply) Reset() {
 	*x = MembersReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5219,7 +5374,7 @@ func (x *MembersReply) String() string {
 func (*MembersReply) ProtoMessage() {}
 
 func (x *MembersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5232,7 +5387,7 @@ func (x *MembersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersReply.ProtoReflect.Descriptor instead.
 func (*MembersReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *MembersReply) GetPlaces() []*Place {
@@ -5263,7 +5418,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5275,7 +5430,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5288,7 +5443,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Place) GetMember() []byte {
@@ -5338,7 +5493,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5350,7 +5505,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5363,7 +5518,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Flush) GetNumber() uint64 {
@@ -5390,7 +5545,7 @@ type Flushed struct {
 
 func (x *Flushed) Reset() {
 	*x = Flushed{}
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5402,7 +5557,7 @@ func (x *Flushed) String() string {
 func (*Flushed) ProtoMessage() {}
 
 func (x *Flushed) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5415,7 +5570,7 @@ func (x *Flushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flushed.ProtoReflect.Descriptor instead.
 func (*Flushed) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Flushed) GetNumber() uint64 {
@@ -5440,7 +5595,7 @@ type ListSnapshots struct {
 
 func (x *ListSnapshots) Reset() {
 	*x = ListSnapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5452,7 +5607,7 @@ func (x *ListSnapshots) String() string {
 func (*ListSnapshots) ProtoMessage() {}
 
 func (x *ListSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5465,7 +5620,7 @@ func (x *ListSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshots.ProtoReflect.Descriptor instead.
 func (*ListSnapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
 }
 
 // Changes asks which inodes have changed between two snapshots, or until now if to = 0. A change
@@ -5482,7 +5637,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5494,7 +5649,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5507,7 +5662,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Changes) GetFrom() uint64 {
@@ -5541,7 +5696,7 @@ type ChangesReply struct {
 
 func (x *ChangesReply) Reset() {
 	*x = ChangesReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5553,7 +5708,7 @@ func (x *ChangesReply) String() string {
 func (*ChangesReply) ProtoMessage() {}
 
 func (x *ChangesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5566,7 +5721,7 @@ func (x *ChangesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesReply.ProtoReflect.Descriptor instead.
 func (*ChangesReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ChangesReply) GetInodes() []uint64 {
@@ -5601,7 +5756,7 @@ type FindNames struct {
 
 func (x *FindNames) Reset() {
 	*x = FindNames{}
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5613,7 +5768,7 @@ func (x *FindNames) String() string {
 func (*FindNames) ProtoMessage() {}
 
 func (x *FindNames) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5626,7 +5781,7 @@ func (x *FindNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindNames.ProtoReflect.Descriptor instead.
 func (*FindNames) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FindNames) GetSnapshot() uint64 {
@@ -5697,7 +5852,7 @@ type FoundNames struct {
 
 func (x *FoundNames) Reset() {
 	*x = FoundNames{}
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5709,7 +5864,7 @@ func (x *FoundNames) String() string {
 func (*FoundNames) ProtoMessage() {}
 
 func (x *FoundNames) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5722,7 +5877,7 @@ func (x *FoundNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundNames.ProtoReflect.Descriptor instead.
 func (*FoundNames) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FoundNames) GetNames() []*FoundName {
@@ -5764,7 +5919,7 @@ type FoundName struct {
 
 func (x *FoundName) Reset() {
 	*x = FoundName{}
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5931,7 @@ func (x *FoundName) String() string {
 func (*FoundName) ProtoMessage() {}
 
 func (x *FoundName) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5944,7 @@ func (x *FoundName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundName.ProtoReflect.Descriptor instead.
 func (*FoundName) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *FoundName) GetDir() uint64 {
@@ -5830,7 +5985,7 @@ type ListEdits struct {
 
 func (x *ListEdits) Reset() {
 	*x = ListEdits{}
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5842,7 +5997,7 @@ func (x *ListEdits) String() string {
 func (*ListEdits) ProtoMessage() {}
 
 func (x *ListEdits) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5855,7 +6010,7 @@ func (x *ListEdits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEdits.ProtoReflect.Descriptor instead.
 func (*ListEdits) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListEdits) GetSince() uint64 {
@@ -5914,7 +6069,7 @@ type Edits struct {
 
 func (x *Edits) Reset() {
 	*x = Edits{}
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5926,7 +6081,7 @@ func (x *Edits) String() string {
 func (*Edits) ProtoMessage() {}
 
 func (x *Edits) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5939,7 +6094,7 @@ func (x *Edits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edits.ProtoReflect.Descriptor instead.
 func (*Edits) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Edits) GetRows() []*EditRow {
@@ -5989,7 +6144,7 @@ type Writer struct {
 
 func (x *Writer) Reset() {
 	*x = Writer{}
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6001,7 +6156,7 @@ func (x *Writer) String() string {
 func (*Writer) ProtoMessage() {}
 
 func (x *Writer) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6014,7 +6169,7 @@ func (x *Writer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Writer.ProtoReflect.Descriptor instead.
 func (*Writer) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Writer) GetMachine() uint64 {
@@ -6053,7 +6208,7 @@ type EditRow struct {
 
 func (x *EditRow) Reset() {
 	*x = EditRow{}
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6065,7 +6220,7 @@ func (x *EditRow) String() string {
 func (*EditRow) ProtoMessage() {}
 
 func (x *EditRow) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6078,7 +6233,7 @@ func (x *EditRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditRow.ProtoReflect.Descriptor instead.
 func (*EditRow) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *EditRow) GetSnapshot() uint64 {
@@ -6138,7 +6293,7 @@ type Edit struct {
 
 func (x *Edit) Reset() {
 	*x = Edit{}
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6150,7 +6305,7 @@ func (x *Edit) String() string {
 func (*Edit) ProtoMessage() {}
 
 func (x *Edit) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6163,7 +6318,7 @@ func (x *Edit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edit.ProtoReflect.Descriptor instead.
 func (*Edit) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Edit) GetKind() uint32 {
@@ -6226,7 +6381,7 @@ type FindCreators struct {
 
 func (x *FindCreators) Reset() {
 	*x = FindCreators{}
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6238,7 +6393,7 @@ func (x *FindCreators) String() string {
 func (*FindCreators) ProtoMessage() {}
 
 func (x *FindCreators) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6251,7 +6406,7 @@ func (x *FindCreators) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCreators.ProtoReflect.Descriptor instead.
 func (*FindCreators) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *FindCreators) GetInodes() []uint64 {
@@ -6270,7 +6425,7 @@ type Creators struct {
 
 func (x *Creators) Reset() {
 	*x = Creators{}
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6282,7 +6437,7 @@ func (x *Creators) String() string {
 func (*Creators) ProtoMessage() {}
 
 func (x *Creators) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6295,7 +6450,7 @@ func (x *Creators) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Creators.ProtoReflect.Descriptor instead.
 func (*Creators) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Creators) GetMachines() []uint64 {
@@ -6315,7 +6470,7 @@ type ListMachines struct {
 
 func (x *ListMachines) Reset() {
 	*x = ListMachines{}
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6327,7 +6482,7 @@ func (x *ListMachines) String() string {
 func (*ListMachines) ProtoMessage() {}
 
 func (x *ListMachines) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6340,7 +6495,7 @@ func (x *ListMachines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMachines.ProtoReflect.Descriptor instead.
 func (*ListMachines) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListMachines) GetAfter() uint64 {
@@ -6360,7 +6515,7 @@ type Machines struct {
 
 func (x *Machines) Reset() {
 	*x = Machines{}
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6372,7 +6527,7 @@ func (x *Machines) String() string {
 func (*Machines) ProtoMessage() {}
 
 func (x *Machines) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6385,7 +6540,7 @@ func (x *Machines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machines.ProtoReflect.Descriptor instead.
 func (*Machines) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Machines) GetMachines() []*Machine {
@@ -6415,7 +6570,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6427,7 +6582,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6440,7 +6595,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Machine) GetId() uint64 {
@@ -6487,7 +6642,7 @@ type FlushMounts struct {
 
 func (x *FlushMounts) Reset() {
 	*x = FlushMounts{}
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6499,7 +6654,7 @@ func (x *FlushMounts) String() string {
 func (*FlushMounts) ProtoMessage() {}
 
 func (x *FlushMounts) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6512,7 +6667,7 @@ func (x *FlushMounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushMounts.ProtoReflect.Descriptor instead.
 func (*FlushMounts) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
 }
 
 type MountsFlushed struct {
@@ -6525,7 +6680,7 @@ type MountsFlushed struct {
 
 func (x *MountsFlushed) Reset() {
 	*x = MountsFlushed{}
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6537,7 +6692,7 @@ func (x *MountsFlushed) String() string {
 func (*MountsFlushed) ProtoMessage() {}
 
 func (x *MountsFlushed) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6550,7 +6705,7 @@ func (x *MountsFlushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountsFlushed.ProtoReflect.Descriptor instead.
 func (*MountsFlushed) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *MountsFlushed) GetWithout() []string {
@@ -6578,7 +6733,7 @@ type FindOpen struct {
 
 func (x *FindOpen) Reset() {
 	*x = FindOpen{}
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6590,7 +6745,7 @@ func (x *FindOpen) String() string {
 func (*FindOpen) ProtoMessage() {}
 
 func (x *FindOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6603,7 +6758,7 @@ func (x *FindOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOpen.ProtoReflect.Descriptor instead.
 func (*FindOpen) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *FindOpen) GetInodes() []uint64 {
@@ -6624,7 +6779,7 @@ type OpenFiles struct {
 
 func (x *OpenFiles) Reset() {
 	*x = OpenFiles{}
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6636,7 +6791,7 @@ func (x *OpenFiles) String() string {
 func (*OpenFiles) ProtoMessage() {}
 
 func (x *OpenFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6649,7 +6804,7 @@ func (x *OpenFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFiles.ProtoReflect.Descriptor instead.
 func (*OpenFiles) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *OpenFiles) GetMachines() []uint64 {
@@ -6689,7 +6844,7 @@ type Snapshots struct {
 
 func (x *Snapshots) Reset() {
 	*x = Snapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6701,7 +6856,7 @@ func (x *Snapshots) String() string {
 func (*Snapshots) ProtoMessage() {}
 
 func (x *Snapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6714,7 +6869,7 @@ func (x *Snapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshots.ProtoReflect.Descriptor instead.
 func (*Snapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Snapshots) GetSnapshots() []*Snapshot {
@@ -6777,7 +6932,7 @@ type Temporary struct {
 
 func (x *Temporary) Reset() {
 	*x = Temporary{}
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6789,7 +6944,7 @@ func (x *Temporary) String() string {
 func (*Temporary) ProtoMessage() {}
 
 func (x *Temporary) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6802,7 +6957,7 @@ func (x *Temporary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Temporary.ProtoReflect.Descriptor instead.
 func (*Temporary) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Temporary) GetTag() uint64 {
@@ -6821,7 +6976,7 @@ type TakeCleanUp struct {
 
 func (x *TakeCleanUp) Reset() {
 	*x = TakeCleanUp{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6833,7 +6988,7 @@ func (x *TakeCleanUp) String() string {
 func (*TakeCleanUp) ProtoMessage() {}
 
 func (x *TakeCleanUp) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6846,7 +7001,7 @@ func (x *TakeCleanUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeCleanUp.ProtoReflect.Descriptor instead.
 func (*TakeCleanUp) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 type Snapshot struct {
@@ -6865,7 +7020,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6877,7 +7032,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6890,7 +7045,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -6960,7 +7115,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6972,7 +7127,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6985,7 +7140,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -7018,7 +7173,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7030,7 +7185,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7043,7 +7198,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Redo) GetData() []byte {
@@ -7070,7 +7225,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7082,7 +7237,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7095,7 +7250,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -7138,7 +7293,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7150,7 +7305,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7163,7 +7318,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -7192,7 +7347,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7204,7 +7359,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7217,7 +7372,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -7262,7 +7417,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7274,7 +7429,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7287,7 +7442,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Server) GetId() string {
@@ -7345,7 +7500,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7357,7 +7512,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7370,7 +7525,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -7404,7 +7559,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7416,7 +7571,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7429,7 +7584,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -7458,7 +7613,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7470,7 +7625,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7483,7 +7638,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -7524,7 +7679,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7536,7 +7691,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7549,7 +7704,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -7613,7 +7768,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7625,7 +7780,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7638,7 +7793,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -7671,7 +7826,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7683,7 +7838,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7696,7 +7851,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -7719,7 +7874,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7731,7 +7886,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7744,7 +7899,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -7793,7 +7948,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7805,7 +7960,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7818,7 +7973,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Report) GetId() uint64 {
@@ -8045,7 +8200,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8057,7 +8212,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8070,7 +8225,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -8202,7 +8357,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8214,7 +8369,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8227,7 +8382,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -8258,7 +8413,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8270,7 +8425,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8283,7 +8438,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -8330,7 +8485,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8342,7 +8497,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8355,7 +8510,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -8438,7 +8593,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8450,7 +8605,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8463,7 +8618,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -8591,7 +8746,7 @@ type DiskWarning struct {
 
 func (x *DiskWarning) Reset() {
 	*x = DiskWarning{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8603,7 +8758,7 @@ func (x *DiskWarning) String() string {
 func (*DiskWarning) ProtoMessage() {}
 
 func (x *DiskWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8616,7 +8771,7 @@ func (x *DiskWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskWarning.ProtoReflect.Descriptor instead.
 func (*DiskWarning) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *DiskWarning) GetDir() string {
@@ -8659,7 +8814,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8671,7 +8826,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8684,7 +8839,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -8728,7 +8883,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8740,7 +8895,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8753,7 +8908,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -8801,7 +8956,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8813,7 +8968,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8826,7 +8981,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -8855,7 +9010,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8867,7 +9022,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8880,7 +9035,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -8932,7 +9087,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8944,7 +9099,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8957,7 +9112,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Order) GetId() uint64 {
@@ -9187,7 +9342,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9199,7 +9354,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9212,7 +9367,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 type Attached struct {
@@ -9228,7 +9383,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9240,7 +9395,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9253,7 +9408,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -9301,7 +9456,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9313,7 +9468,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9326,7 +9481,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -9349,7 +9504,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9361,7 +9516,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9374,7 +9529,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -9408,7 +9563,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9420,7 +9575,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9433,7 +9588,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -9465,7 +9620,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9477,7 +9632,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9490,7 +9645,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -9553,7 +9708,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9565,7 +9720,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9578,7 +9733,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -9614,7 +9769,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9626,7 +9781,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9639,7 +9794,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -9667,7 +9822,7 @@ type Offer struct {
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9679,7 +9834,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9692,7 +9847,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Offer) GetChunks() []uint64 {
@@ -9713,7 +9868,7 @@ type Reinstate struct {
 
 func (x *Reinstate) Reset() {
 	*x = Reinstate{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9725,7 +9880,7 @@ func (x *Reinstate) String() string {
 func (*Reinstate) ProtoMessage() {}
 
 func (x *Reinstate) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9738,7 +9893,7 @@ func (x *Reinstate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reinstate.ProtoReflect.Descriptor instead.
 func (*Reinstate) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Reinstate) GetChunks() []*Lack {
@@ -9761,7 +9916,7 @@ type Lack struct {
 
 func (x *Lack) Reset() {
 	*x = Lack{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9773,7 +9928,7 @@ func (x *Lack) String() string {
 func (*Lack) ProtoMessage() {}
 
 func (x *Lack) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9786,7 +9941,7 @@ func (x *Lack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lack.ProtoReflect.Descriptor instead.
 func (*Lack) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Lack) GetChunk() uint64 {
@@ -9833,7 +9988,7 @@ type Reinstated struct {
 
 func (x *Reinstated) Reset() {
 	*x = Reinstated{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9845,7 +10000,7 @@ func (x *Reinstated) String() string {
 func (*Reinstated) ProtoMessage() {}
 
 func (x *Reinstated) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9858,7 +10013,7 @@ func (x *Reinstated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reinstated.ProtoReflect.Descriptor instead.
 func (*Reinstated) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Reinstated) GetReplicas() uint32 {
@@ -9878,7 +10033,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9890,7 +10045,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9903,7 +10058,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -9926,7 +10081,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9938,7 +10093,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9951,7 +10106,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -10040,7 +10195,7 @@ type ShareNoteRequest struct {
 
 func (x *ShareNoteRequest) Reset() {
 	*x = ShareNoteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10052,7 +10207,7 @@ func (x *ShareNoteRequest) String() string {
 func (*ShareNoteRequest) ProtoMessage() {}
 
 func (x *ShareNoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10065,7 +10220,7 @@ func (x *ShareNoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareNoteRequest.ProtoReflect.Descriptor instead.
 func (*ShareNoteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ShareNoteRequest) GetNote() *Note {
@@ -10121,7 +10276,7 @@ type ShareNoteReply struct {
 
 func (x *ShareNoteReply) Reset() {
 	*x = ShareNoteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10133,7 +10288,7 @@ func (x *ShareNoteReply) String() string {
 func (*ShareNoteReply) ProtoMessage() {}
 
 func (x *ShareNoteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10146,7 +10301,7 @@ func (x *ShareNoteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareNoteReply.ProtoReflect.Descriptor instead.
 func (*ShareNoteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ShareNoteReply) GetNotes() []*Note {
@@ -10178,7 +10333,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10190,7 +10345,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10203,7 +10358,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Note) GetTold() []byte {
@@ -10259,7 +10414,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10271,7 +10426,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10284,7 +10439,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ListSnapshotsRequest) GetVolume() uint32 {
@@ -10312,7 +10467,7 @@ type RetentionChange struct {
 
 func (x *RetentionChange) Reset() {
 	*x = RetentionChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10324,7 +10479,7 @@ func (x *RetentionChange) String() string {
 func (*RetentionChange) ProtoMessage() {}
 
 func (x *RetentionChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10337,7 +10492,7 @@ func (x *RetentionChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionChange.ProtoReflect.Descriptor instead.
 func (*RetentionChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *RetentionChange) GetSchedule() map[string]string {
@@ -10367,7 +10522,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10379,7 +10534,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10392,7 +10547,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -10441,7 +10596,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10453,7 +10608,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10466,7 +10621,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -10501,7 +10656,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10513,7 +10668,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10526,7 +10681,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -10552,7 +10707,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10564,7 +10719,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10577,7 +10732,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -10595,7 +10750,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10607,7 +10762,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10620,7 +10775,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -10632,7 +10787,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10644,7 +10799,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10657,7 +10812,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -10675,7 +10830,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10687,7 +10842,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10700,7 +10855,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 type RecordOffsiteRequest struct {
@@ -10719,7 +10874,7 @@ type RecordOffsiteRequest struct {
 
 func (x *RecordOffsiteRequest) Reset() {
 	*x = RecordOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10731,7 +10886,7 @@ func (x *RecordOffsiteRequest) String() string {
 func (*RecordOffsiteRequest) ProtoMessage() {}
 
 func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10744,7 +10899,7 @@ func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RecordOffsiteRequest) GetAddress() string {
@@ -10823,7 +10978,7 @@ type OffsiteOutcome struct {
 
 func (x *OffsiteOutcome) Reset() {
 	*x = OffsiteOutcome{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10835,7 +10990,7 @@ func (x *OffsiteOutcome) String() string {
 func (*OffsiteOutcome) ProtoMessage() {}
 
 func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10848,7 +11003,7 @@ func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteOutcome.ProtoReflect.Descriptor instead.
 func (*OffsiteOutcome) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *OffsiteOutcome) GetCopyTime() int64 {
@@ -10947,7 +11102,7 @@ type OffsiteLosses struct {
 
 func (x *OffsiteLosses) Reset() {
 	*x = OffsiteLosses{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10959,7 +11114,7 @@ func (x *OffsiteLosses) String() string {
 func (*OffsiteLosses) ProtoMessage() {}
 
 func (x *OffsiteLosses) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10972,7 +11127,7 @@ func (x *OffsiteLosses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLosses.ProtoReflect.Descriptor instead.
 func (*OffsiteLosses) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *OffsiteLosses) GetFiles() uint64 {
@@ -11056,7 +11211,7 @@ type OffsiteDisk struct {
 
 func (x *OffsiteDisk) Reset() {
 	*x = OffsiteDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11068,7 +11223,7 @@ func (x *OffsiteDisk) String() string {
 func (*OffsiteDisk) ProtoMessage() {}
 
 func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11081,7 +11236,7 @@ func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteDisk.ProtoReflect.Descriptor instead.
 func (*OffsiteDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *OffsiteDisk) GetLedger() uint32 {
@@ -11120,7 +11275,7 @@ type RecordOffsiteReply struct {
 
 func (x *RecordOffsiteReply) Reset() {
 	*x = RecordOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11132,7 +11287,7 @@ func (x *RecordOffsiteReply) String() string {
 func (*RecordOffsiteReply) ProtoMessage() {}
 
 func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11145,7 +11300,7 @@ func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteReply.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RecordOffsiteReply) GetKnown() bool {
@@ -11200,7 +11355,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11212,7 +11367,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11225,7 +11380,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -11274,7 +11429,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11286,7 +11441,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11299,7 +11454,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -11473,7 +11628,7 @@ type LineageRequest struct {
 
 func (x *LineageRequest) Reset() {
 	*x = LineageRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11485,7 +11640,7 @@ func (x *LineageRequest) String() string {
 func (*LineageRequest) ProtoMessage() {}
 
 func (x *LineageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11498,7 +11653,7 @@ func (x *LineageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LineageRequest.ProtoReflect.Descriptor instead.
 func (*LineageRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *LineageRequest) GetAddr() string {
@@ -11533,7 +11688,7 @@ type LineageReply struct {
 
 func (x *LineageReply) Reset() {
 	*x = LineageReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11545,7 +11700,7 @@ func (x *LineageReply) String() string {
 func (*LineageReply) ProtoMessage() {}
 
 func (x *LineageReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11558,7 +11713,7 @@ func (x *LineageReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LineageReply.ProtoReflect.Descriptor instead.
 func (*LineageReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *LineageReply) GetRestored() int64 {
@@ -11627,7 +11782,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11639,7 +11794,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11652,7 +11807,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -11716,7 +11871,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11728,7 +11883,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11741,7 +11896,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -11773,7 +11928,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11785,7 +11940,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11798,7 +11953,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 type IdentifyClusterReply struct {
@@ -11811,7 +11966,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11823,7 +11978,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11836,7 +11991,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -11861,7 +12016,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11873,7 +12028,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11886,7 +12041,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 // OffsiteLock has an offsite.Memory. A new incarnation ends the lock.
@@ -11903,7 +12058,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11915,7 +12070,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11928,7 +12083,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -11975,7 +12130,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11987,7 +12142,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12000,7 +12155,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -12023,7 +12178,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12035,7 +12190,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12048,7 +12203,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -12094,7 +12249,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12106,7 +12261,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12119,7 +12274,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -12174,7 +12329,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12186,7 +12341,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12199,7 +12354,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -12225,7 +12380,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12237,7 +12392,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12250,7 +12405,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -12270,7 +12425,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12282,7 +12437,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12295,7 +12450,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -12321,7 +12476,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12333,7 +12488,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12346,7 +12501,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -12369,7 +12524,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12381,7 +12536,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12394,7 +12549,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -12443,7 +12598,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12455,7 +12610,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12468,7 +12623,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -12494,7 +12649,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12506,7 +12661,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12519,7 +12674,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -12543,7 +12698,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12555,7 +12710,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12568,7 +12723,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -12610,7 +12765,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12622,7 +12777,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12635,7 +12790,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -12671,7 +12826,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12683,7 +12838,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12696,7 +12851,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -12733,7 +12888,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12745,7 +12900,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12758,7 +12913,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -12800,7 +12955,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12812,7 +12967,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12825,7 +12980,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -12858,7 +13013,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12870,7 +13025,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12883,7 +13038,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *SetVolumeReply) GetWarning() string {
@@ -12903,7 +13058,7 @@ type SuspendVolumeRequest struct {
 
 func (x *SuspendVolumeRequest) Reset() {
 	*x = SuspendVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12915,7 +13070,7 @@ func (x *SuspendVolumeRequest) String() string {
 func (*SuspendVolumeRequest) ProtoMessage() {}
 
 func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12928,7 +13083,7 @@ func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *SuspendVolumeRequest) GetNumber() uint32 {
@@ -12954,7 +13109,7 @@ type SuspendVolumeReply struct {
 
 func (x *SuspendVolumeReply) Reset() {
 	*x = SuspendVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12966,7 +13121,7 @@ func (x *SuspendVolumeReply) String() string {
 func (*SuspendVolumeReply) ProtoMessage() {}
 
 func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12979,7 +13134,7 @@ func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeReply.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *SuspendVolumeReply) GetUnflushed() []string {
@@ -12999,7 +13154,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13011,7 +13166,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13024,7 +13179,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -13047,7 +13202,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13059,7 +13214,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13072,7 +13227,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -13113,7 +13268,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13125,7 +13280,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13138,7 +13293,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -13164,7 +13319,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13176,7 +13331,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13189,7 +13344,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -13208,7 +13363,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13220,7 +13375,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13233,7 +13388,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -13251,7 +13406,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13263,7 +13418,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13276,7 +13431,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 type ListTokensReply struct {
@@ -13288,7 +13443,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13300,7 +13455,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13313,7 +13468,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -13338,7 +13493,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13350,7 +13505,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13363,7 +13518,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ListedToken) GetId() string {
@@ -13420,7 +13575,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13432,7 +13587,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13445,7 +13600,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -13488,7 +13643,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13500,7 +13655,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13513,7 +13668,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -13550,7 +13705,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13562,7 +13717,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13575,7 +13730,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -13616,7 +13771,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13628,7 +13783,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13641,7 +13796,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -13669,7 +13824,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13681,7 +13836,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13694,7 +13849,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -13720,7 +13875,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13732,7 +13887,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13745,7 +13900,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -13764,7 +13919,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13776,7 +13931,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13789,7 +13944,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -13809,7 +13964,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13821,7 +13976,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13834,7 +13989,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -13856,7 +14011,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13868,7 +14023,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13881,7 +14036,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -13915,7 +14070,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13927,7 +14082,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13940,7 +14095,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -13966,7 +14121,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13978,7 +14133,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13991,7 +14146,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -14011,7 +14166,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14023,7 +14178,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14036,7 +14191,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -14061,7 +14216,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14073,7 +14228,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14086,7 +14241,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 // fewer: also if too few chunkservers stay for all replicas
@@ -14100,7 +14255,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14112,7 +14267,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14125,7 +14280,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -14152,7 +14307,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14164,7 +14319,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14177,7 +14332,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -14204,7 +14359,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14216,7 +14371,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14229,7 +14384,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -14259,7 +14414,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14271,7 +14426,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14284,7 +14439,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -14327,7 +14482,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14339,7 +14494,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14352,7 +14507,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -14380,7 +14535,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14392,7 +14547,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14405,7 +14560,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -14431,7 +14586,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14443,7 +14598,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14456,7 +14611,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -14478,7 +14633,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14490,7 +14645,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14503,7 +14658,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -14547,7 +14702,7 @@ type RefillRoom struct {
 
 func (x *RefillRoom) Reset() {
 	*x = RefillRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14559,7 +14714,7 @@ func (x *RefillRoom) String() string {
 func (*RefillRoom) ProtoMessage() {}
 
 func (x *RefillRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14572,7 +14727,7 @@ func (x *RefillRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRoom.ProtoReflect.Descriptor instead.
 func (*RefillRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RefillRoom) GetNeeded() uint64 {
@@ -14617,7 +14772,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14629,7 +14784,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14642,7 +14797,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -14690,7 +14845,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14702,7 +14857,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14715,7 +14870,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -14745,7 +14900,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14757,7 +14912,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14770,7 +14925,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -14802,7 +14957,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14814,7 +14969,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14827,7 +14982,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{201}
 }
 
 type ScrubRequest struct {
@@ -14838,7 +14993,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[200]
+	mi := &file_pkg_wire_control_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14850,7 +15005,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[200]
+	mi := &file_pkg_wire_control_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14863,7 +15018,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{202}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -14882,7 +15037,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[201]
+	mi := &file_pkg_wire_control_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14894,7 +15049,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[201]
+	mi := &file_pkg_wire_control_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14907,7 +15062,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{201}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -14973,7 +15128,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[202]
+	mi := &file_pkg_wire_control_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14985,7 +15140,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[202]
+	mi := &file_pkg_wire_control_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14998,7 +15153,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{202}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -15040,7 +15195,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[203]
+	mi := &file_pkg_wire_control_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15052,7 +15207,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[203]
+	mi := &file_pkg_wire_control_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15065,7 +15220,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{203}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -15102,7 +15257,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[204]
+	mi := &file_pkg_wire_control_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15114,7 +15269,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[204]
+	mi := &file_pkg_wire_control_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15127,7 +15282,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{204}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -15162,7 +15317,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[205]
+	mi := &file_pkg_wire_control_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15174,7 +15329,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[205]
+	mi := &file_pkg_wire_control_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15187,7 +15342,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{205}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -15225,7 +15380,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[206]
+	mi := &file_pkg_wire_control_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15237,7 +15392,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[206]
+	mi := &file_pkg_wire_control_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15250,7 +15405,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{206}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -15303,7 +15458,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[207]
+	mi := &file_pkg_wire_control_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15315,7 +15470,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[207]
+	mi := &file_pkg_wire_control_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15328,7 +15483,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{207}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{209}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -15346,7 +15501,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[208]
+	mi := &file_pkg_wire_control_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15358,7 +15513,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[208]
+	mi := &file_pkg_wire_control_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15371,7 +15526,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{208}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -15622,7 +15777,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vprobe_round\x18\x03 \x01(\rR\n" +
 	"probeRound\x12\x14\n" +
 	"\x05doubt\x18\x04 \x01(\x03R\x05doubt\x12\x16\n" +
-	"\x06scarce\x18\x05 \x01(\bR\x06scarce\"\xf9\x03\n" +
+	"\x06scarce\x18\x05 \x01(\bR\x06scarce\"\x9f\x04\n" +
 	"\x03Get\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12#\n" +
 	"\x05names\x18\x02 \x03(\v2\r.lcfs.v1.NameR\x05names\x12!\n" +
@@ -15641,7 +15796,19 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06unused\x18\x0e \x03(\x04R\x06unused\x12\x18\n" +
 	"\aupgrade\x18\x0f \x03(\x04R\aupgrade\x12%\n" +
 	"\x04firm\x18\x10 \x01(\v2\x11.lcfs.v1.FirmTurnR\x04firm\x12\x19\n" +
-	"\bno_lease\x18\x11 \x01(\bR\anoLease\"N\n" +
+	"\bno_lease\x18\x11 \x01(\bR\anoLease\x12$\n" +
+	"\x05since\x18\x12 \x01(\v2\x0e.lcfs.v1.SinceR\x05since\"_\n" +
+	"\x05Since\x12\x10\n" +
+	"\x03dir\x18\x01 \x01(\x04R\x03dir\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x14\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"n\n" +
+	"\x05Delta\x12\x18\n" +
+	"\aremoved\x18\x01 \x03(\fR\aremoved\x12\x14\n" +
+	"\x05added\x18\x02 \x03(\fR\x05added\x12\x1d\n" +
+	"\n" +
+	"has_inodes\x18\x03 \x01(\bR\thasInodes\x12\x16\n" +
+	"\x06inodes\x18\x04 \x03(\x04R\x06inodes\"N\n" +
 	"\bFirmTurn\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06millis\x18\x02 \x01(\rR\x06millis\x12\x12\n" +
@@ -15663,7 +15830,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tWindowRef\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x12\n" +
-	"\x04from\x18\x03 \x01(\x03R\x04from\"\x95\x02\n" +
+	"\x04from\x18\x03 \x01(\x03R\x04from\"\xbb\x02\n" +
 	"\x04Rows\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\fR\x06inodes\x12\x1a\n" +
 	"\bdentries\x18\x02 \x03(\fR\bdentries\x12*\n" +
@@ -15673,7 +15840,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06chunks\x18\x06 \x03(\v2\x11.lcfs.v1.ChunkRowR\x06chunks\x12\x12\n" +
 	"\x04more\x18\a \x01(\bR\x04more\x12\x16\n" +
 	"\x06grants\x18\b \x01(\x04R\x06grants\x12$\n" +
-	"\x04tree\x18\t \x03(\v2\x10.lcfs.v1.ListingR\x04tree\"-\n" +
+	"\x04tree\x18\t \x03(\v2\x10.lcfs.v1.ListingR\x04tree\x12$\n" +
+	"\x05delta\x18\n" +
+	" \x01(\v2\x0e.lcfs.v1.DeltaR\x05delta\"-\n" +
 	"\aFileRow\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x10\n" +
 	"\x03row\x18\x02 \x01(\fR\x03row\"\x87\x02\n" +
@@ -16684,7 +16853,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 217)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 219)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -16704,481 +16873,485 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*Takeover)(nil),                 // 15: lcfs.v1.Takeover
 	(*Alive)(nil),                    // 16: lcfs.v1.Alive
 	(*Get)(nil),                      // 17: lcfs.v1.Get
-	(*FirmTurn)(nil),                 // 18: lcfs.v1.FirmTurn
-	(*Name)(nil),                     // 19: lcfs.v1.Name
-	(*List)(nil),                     // 20: lcfs.v1.List
-	(*Listing)(nil),                  // 21: lcfs.v1.Listing
-	(*WindowRef)(nil),                // 22: lcfs.v1.WindowRef
-	(*Rows)(nil),                     // 23: lcfs.v1.Rows
-	(*FileRow)(nil),                  // 24: lcfs.v1.FileRow
-	(*ChunkRow)(nil),                 // 25: lcfs.v1.ChunkRow
-	(*Code)(nil),                     // 26: lcfs.v1.Code
-	(*Replica)(nil),                  // 27: lcfs.v1.Replica
-	(*Command)(nil),                  // 28: lcfs.v1.Command
-	(*OpenChunk)(nil),                // 29: lcfs.v1.OpenChunk
-	(*Compact)(nil),                  // 30: lcfs.v1.Compact
-	(*CloseChunk)(nil),               // 31: lcfs.v1.CloseChunk
-	(*NewRange)(nil),                 // 32: lcfs.v1.NewRange
-	(*PutKeyring)(nil),               // 33: lcfs.v1.PutKeyring
-	(*EndSession)(nil),               // 34: lcfs.v1.EndSession
-	(*CreateProject)(nil),            // 35: lcfs.v1.CreateProject
-	(*SetProject)(nil),               // 36: lcfs.v1.SetProject
-	(*DeleteProject)(nil),            // 37: lcfs.v1.DeleteProject
-	(*Amount)(nil),                   // 38: lcfs.v1.Amount
-	(*ReserveRoom)(nil),              // 39: lcfs.v1.ReserveRoom
-	(*Reservation)(nil),              // 40: lcfs.v1.Reservation
-	(*MakeRoom)(nil),                 // 41: lcfs.v1.MakeRoom
-	(*RoomMade)(nil),                 // 42: lcfs.v1.RoomMade
-	(*RecallRoom)(nil),               // 43: lcfs.v1.RecallRoom
-	(*FindRuling)(nil),               // 44: lcfs.v1.FindRuling
-	(*Ruling)(nil),                   // 45: lcfs.v1.Ruling
-	(*ListProjects)(nil),             // 46: lcfs.v1.ListProjects
-	(*Projects)(nil),                 // 47: lcfs.v1.Projects
-	(*Result)(nil),                   // 48: lcfs.v1.Result
-	(*Release)(nil),                  // 49: lcfs.v1.Release
-	(*StatFS)(nil),                   // 50: lcfs.v1.StatFS
-	(*StatFSReply)(nil),              // 51: lcfs.v1.StatFSReply
-	(*Older)(nil),                    // 52: lcfs.v1.Older
-	(*OlderReply)(nil),               // 53: lcfs.v1.OlderReply
-	(*Members)(nil),                  // 54: lcfs.v1.Members
-	(*MembersReply)(nil),             // 55: lcfs.v1.MembersReply
-	(*Place)(nil),                    // 56: lcfs.v1.Place
-	(*Flush)(nil),                    // 57: lcfs.v1.Flush
-	(*Flushed)(nil),                  // 58: lcfs.v1.Flushed
-	(*ListSnapshots)(nil),            // 59: lcfs.v1.ListSnapshots
-	(*Changes)(nil),                  // 60: lcfs.v1.Changes
-	(*ChangesReply)(nil),             // 61: lcfs.v1.ChangesReply
-	(*FindNames)(nil),                // 62: lcfs.v1.FindNames
-	(*FoundNames)(nil),               // 63: lcfs.v1.FoundNames
-	(*FoundName)(nil),                // 64: lcfs.v1.FoundName
-	(*ListEdits)(nil),                // 65: lcfs.v1.ListEdits
-	(*Edits)(nil),                    // 66: lcfs.v1.Edits
-	(*Writer)(nil),                   // 67: lcfs.v1.Writer
-	(*EditRow)(nil),                  // 68: lcfs.v1.EditRow
-	(*Edit)(nil),                     // 69: lcfs.v1.Edit
-	(*FindCreators)(nil),             // 70: lcfs.v1.FindCreators
-	(*Creators)(nil),                 // 71: lcfs.v1.Creators
-	(*ListMachines)(nil),             // 72: lcfs.v1.ListMachines
-	(*Machines)(nil),                 // 73: lcfs.v1.Machines
-	(*Machine)(nil),                  // 74: lcfs.v1.Machine
-	(*FlushMounts)(nil),              // 75: lcfs.v1.FlushMounts
-	(*MountsFlushed)(nil),            // 76: lcfs.v1.MountsFlushed
-	(*FindOpen)(nil),                 // 77: lcfs.v1.FindOpen
-	(*OpenFiles)(nil),                // 78: lcfs.v1.OpenFiles
-	(*Snapshots)(nil),                // 79: lcfs.v1.Snapshots
-	(*Temporary)(nil),                // 80: lcfs.v1.Temporary
-	(*TakeCleanUp)(nil),              // 81: lcfs.v1.TakeCleanUp
-	(*Snapshot)(nil),                 // 82: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 83: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 84: lcfs.v1.Redo
-	(*Servers)(nil),                  // 85: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 86: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 87: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 88: lcfs.v1.Server
-	(*Grant)(nil),                    // 89: lcfs.v1.Grant
-	(*Recall)(nil),                   // 90: lcfs.v1.Recall
-	(*Returned)(nil),                 // 91: lcfs.v1.Returned
-	(*Lock)(nil),                     // 92: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 93: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 94: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 95: lcfs.v1.LockLease
-	(*Report)(nil),                   // 96: lcfs.v1.Report
-	(*Attach)(nil),                   // 97: lcfs.v1.Attach
-	(*Inventory)(nil),                // 98: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 99: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 100: lcfs.v1.Held
-	(*Usage)(nil),                    // 101: lcfs.v1.Usage
-	(*DiskWarning)(nil),              // 102: lcfs.v1.DiskWarning
-	(*SickDisk)(nil),                 // 103: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 104: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 105: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 106: lcfs.v1.Damaged
-	(*Order)(nil),                    // 107: lcfs.v1.Order
-	(*Introduction)(nil),             // 108: lcfs.v1.Introduction
-	(*Attached)(nil),                 // 109: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 110: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 111: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 112: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 113: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 114: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 115: lcfs.v1.Quarantine
-	(*Offer)(nil),                    // 116: lcfs.v1.Offer
-	(*Reinstate)(nil),                // 117: lcfs.v1.Reinstate
-	(*Lack)(nil),                     // 118: lcfs.v1.Lack
-	(*Reinstated)(nil),               // 119: lcfs.v1.Reinstated
-	(*Distrust)(nil),                 // 120: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 121: lcfs.v1.Copy
-	(*ShareNoteRequest)(nil),         // 122: lcfs.v1.ShareNoteRequest
-	(*ShareNoteReply)(nil),           // 123: lcfs.v1.ShareNoteReply
-	(*Note)(nil),                     // 124: lcfs.v1.Note
-	(*ListSnapshotsRequest)(nil),     // 125: lcfs.v1.ListSnapshotsRequest
-	(*RetentionChange)(nil),          // 126: lcfs.v1.RetentionChange
-	(*ListSnapshotsReply)(nil),       // 127: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 128: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 129: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 130: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 131: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 132: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 133: lcfs.v1.ScheduleSnapshotsReply
-	(*RecordOffsiteRequest)(nil),     // 134: lcfs.v1.RecordOffsiteRequest
-	(*OffsiteOutcome)(nil),           // 135: lcfs.v1.OffsiteOutcome
-	(*OffsiteLosses)(nil),            // 136: lcfs.v1.OffsiteLosses
-	(*OffsiteDisk)(nil),              // 137: lcfs.v1.OffsiteDisk
-	(*RecordOffsiteReply)(nil),       // 138: lcfs.v1.RecordOffsiteReply
-	(*UnderstandsRequest)(nil),       // 139: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 140: lcfs.v1.UnderstandsReply
-	(*LineageRequest)(nil),           // 141: lcfs.v1.LineageRequest
-	(*LineageReply)(nil),             // 142: lcfs.v1.LineageReply
-	(*FindOriginalRequest)(nil),      // 143: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 144: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 145: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 146: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 147: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 148: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 149: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 150: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 151: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 152: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 153: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 154: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 155: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 156: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 157: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 158: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 159: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 160: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 161: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 162: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 163: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 164: lcfs.v1.SetVolumeReply
-	(*SuspendVolumeRequest)(nil),     // 165: lcfs.v1.SuspendVolumeRequest
-	(*SuspendVolumeReply)(nil),       // 166: lcfs.v1.SuspendVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 167: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 168: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 169: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 170: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 171: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 172: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 173: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 174: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 175: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 176: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 177: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 178: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 179: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 180: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 181: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 182: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 183: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 184: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 185: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 186: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 187: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 188: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 189: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 190: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 191: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 192: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 193: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 194: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 195: lcfs.v1.LostChunksReply
-	(*RefillRoom)(nil),               // 196: lcfs.v1.RefillRoom
-	(*LostChunk)(nil),                // 197: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 198: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 199: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 200: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 201: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 202: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 203: lcfs.v1.Tally
-	(*Operations)(nil),               // 204: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 205: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 206: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 207: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 208: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 209: lcfs.v1.DashboardReply
-	nil,                              // 210: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 211: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 212: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 213: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 214: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 215: lcfs.v1.LineageReply.BackupIndexEntry
-	nil,                              // 216: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 217: lcfs.v1.SetReply.ValuesEntry
+	(*Since)(nil),                    // 18: lcfs.v1.Since
+	(*Delta)(nil),                    // 19: lcfs.v1.Delta
+	(*FirmTurn)(nil),                 // 20: lcfs.v1.FirmTurn
+	(*Name)(nil),                     // 21: lcfs.v1.Name
+	(*List)(nil),                     // 22: lcfs.v1.List
+	(*Listing)(nil),                  // 23: lcfs.v1.Listing
+	(*WindowRef)(nil),                // 24: lcfs.v1.WindowRef
+	(*Rows)(nil),                     // 25: lcfs.v1.Rows
+	(*FileRow)(nil),                  // 26: lcfs.v1.FileRow
+	(*ChunkRow)(nil),                 // 27: lcfs.v1.ChunkRow
+	(*Code)(nil),                     // 28: lcfs.v1.Code
+	(*Replica)(nil),                  // 29: lcfs.v1.Replica
+	(*Command)(nil),                  // 30: lcfs.v1.Command
+	(*OpenChunk)(nil),                // 31: lcfs.v1.OpenChunk
+	(*Compact)(nil),                  // 32: lcfs.v1.Compact
+	(*CloseChunk)(nil),               // 33: lcfs.v1.CloseChunk
+	(*NewRange)(nil),                 // 34: lcfs.v1.NewRange
+	(*PutKeyring)(nil),               // 35: lcfs.v1.PutKeyring
+	(*EndSession)(nil),               // 36: lcfs.v1.EndSession
+	(*CreateProject)(nil),            // 37: lcfs.v1.CreateProject
+	(*SetProject)(nil),               // 38: lcfs.v1.SetProject
+	(*DeleteProject)(nil),            // 39: lcfs.v1.DeleteProject
+	(*Amount)(nil),                   // 40: lcfs.v1.Amount
+	(*ReserveRoom)(nil),              // 41: lcfs.v1.ReserveRoom
+	(*Reservation)(nil),              // 42: lcfs.v1.Reservation
+	(*MakeRoom)(nil),                 // 43: lcfs.v1.MakeRoom
+	(*RoomMade)(nil),                 // 44: lcfs.v1.RoomMade
+	(*RecallRoom)(nil),               // 45: lcfs.v1.RecallRoom
+	(*FindRuling)(nil),               // 46: lcfs.v1.FindRuling
+	(*Ruling)(nil),                   // 47: lcfs.v1.Ruling
+	(*ListProjects)(nil),             // 48: lcfs.v1.ListProjects
+	(*Projects)(nil),                 // 49: lcfs.v1.Projects
+	(*Result)(nil),                   // 50: lcfs.v1.Result
+	(*Release)(nil),                  // 51: lcfs.v1.Release
+	(*StatFS)(nil),                   // 52: lcfs.v1.StatFS
+	(*StatFSReply)(nil),              // 53: lcfs.v1.StatFSReply
+	(*Older)(nil),                    // 54: lcfs.v1.Older
+	(*OlderReply)(nil),               // 55: lcfs.v1.OlderReply
+	(*Members)(nil),                  // 56: lcfs.v1.Members
+	(*MembersReply)(nil),             // 57: lcfs.v1.MembersReply
+	(*Place)(nil),                    // 58: lcfs.v1.Place
+	(*Flush)(nil),                    // 59: lcfs.v1.Flush
+	(*Flushed)(nil),                  // 60: lcfs.v1.Flushed
+	(*ListSnapshots)(nil),            // 61: lcfs.v1.ListSnapshots
+	(*Changes)(nil),                  // 62: lcfs.v1.Changes
+	(*ChangesReply)(nil),             // 63: lcfs.v1.ChangesReply
+	(*FindNames)(nil),                // 64: lcfs.v1.FindNames
+	(*FoundNames)(nil),               // 65: lcfs.v1.FoundNames
+	(*FoundName)(nil),                // 66: lcfs.v1.FoundName
+	(*ListEdits)(nil),                // 67: lcfs.v1.ListEdits
+	(*Edits)(nil),                    // 68: lcfs.v1.Edits
+	(*Writer)(nil),                   // 69: lcfs.v1.Writer
+	(*EditRow)(nil),                  // 70: lcfs.v1.EditRow
+	(*Edit)(nil),                     // 71: lcfs.v1.Edit
+	(*FindCreators)(nil),             // 72: lcfs.v1.FindCreators
+	(*Creators)(nil),                 // 73: lcfs.v1.Creators
+	(*ListMachines)(nil),             // 74: lcfs.v1.ListMachines
+	(*Machines)(nil),                 // 75: lcfs.v1.Machines
+	(*Machine)(nil),                  // 76: lcfs.v1.Machine
+	(*FlushMounts)(nil),              // 77: lcfs.v1.FlushMounts
+	(*MountsFlushed)(nil),            // 78: lcfs.v1.MountsFlushed
+	(*FindOpen)(nil),                 // 79: lcfs.v1.FindOpen
+	(*OpenFiles)(nil),                // 80: lcfs.v1.OpenFiles
+	(*Snapshots)(nil),                // 81: lcfs.v1.Snapshots
+	(*Temporary)(nil),                // 82: lcfs.v1.Temporary
+	(*TakeCleanUp)(nil),              // 83: lcfs.v1.TakeCleanUp
+	(*Snapshot)(nil),                 // 84: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 85: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 86: lcfs.v1.Redo
+	(*Servers)(nil),                  // 87: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 88: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 89: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 90: lcfs.v1.Server
+	(*Grant)(nil),                    // 91: lcfs.v1.Grant
+	(*Recall)(nil),                   // 92: lcfs.v1.Recall
+	(*Returned)(nil),                 // 93: lcfs.v1.Returned
+	(*Lock)(nil),                     // 94: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 95: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 96: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 97: lcfs.v1.LockLease
+	(*Report)(nil),                   // 98: lcfs.v1.Report
+	(*Attach)(nil),                   // 99: lcfs.v1.Attach
+	(*Inventory)(nil),                // 100: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 101: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 102: lcfs.v1.Held
+	(*Usage)(nil),                    // 103: lcfs.v1.Usage
+	(*DiskWarning)(nil),              // 104: lcfs.v1.DiskWarning
+	(*SickDisk)(nil),                 // 105: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 106: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 107: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 108: lcfs.v1.Damaged
+	(*Order)(nil),                    // 109: lcfs.v1.Order
+	(*Introduction)(nil),             // 110: lcfs.v1.Introduction
+	(*Attached)(nil),                 // 111: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 112: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 113: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 114: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 115: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 116: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 117: lcfs.v1.Quarantine
+	(*Offer)(nil),                    // 118: lcfs.v1.Offer
+	(*Reinstate)(nil),                // 119: lcfs.v1.Reinstate
+	(*Lack)(nil),                     // 120: lcfs.v1.Lack
+	(*Reinstated)(nil),               // 121: lcfs.v1.Reinstated
+	(*Distrust)(nil),                 // 122: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 123: lcfs.v1.Copy
+	(*ShareNoteRequest)(nil),         // 124: lcfs.v1.ShareNoteRequest
+	(*ShareNoteReply)(nil),           // 125: lcfs.v1.ShareNoteReply
+	(*Note)(nil),                     // 126: lcfs.v1.Note
+	(*ListSnapshotsRequest)(nil),     // 127: lcfs.v1.ListSnapshotsRequest
+	(*RetentionChange)(nil),          // 128: lcfs.v1.RetentionChange
+	(*ListSnapshotsReply)(nil),       // 129: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 130: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 131: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 132: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 133: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 134: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 135: lcfs.v1.ScheduleSnapshotsReply
+	(*RecordOffsiteRequest)(nil),     // 136: lcfs.v1.RecordOffsiteRequest
+	(*OffsiteOutcome)(nil),           // 137: lcfs.v1.OffsiteOutcome
+	(*OffsiteLosses)(nil),            // 138: lcfs.v1.OffsiteLosses
+	(*OffsiteDisk)(nil),              // 139: lcfs.v1.OffsiteDisk
+	(*RecordOffsiteReply)(nil),       // 140: lcfs.v1.RecordOffsiteReply
+	(*UnderstandsRequest)(nil),       // 141: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 142: lcfs.v1.UnderstandsReply
+	(*LineageRequest)(nil),           // 143: lcfs.v1.LineageRequest
+	(*LineageReply)(nil),             // 144: lcfs.v1.LineageReply
+	(*FindOriginalRequest)(nil),      // 145: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 146: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 147: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 148: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 149: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 150: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 151: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 152: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 153: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 154: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 155: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 156: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 157: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 158: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 159: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 160: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 161: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 162: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 163: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 164: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 165: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 166: lcfs.v1.SetVolumeReply
+	(*SuspendVolumeRequest)(nil),     // 167: lcfs.v1.SuspendVolumeRequest
+	(*SuspendVolumeReply)(nil),       // 168: lcfs.v1.SuspendVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 169: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 170: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 171: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 172: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 173: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 174: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 175: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 176: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 177: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 178: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 179: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 180: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 181: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 182: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 183: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 184: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 185: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 186: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 187: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 188: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 189: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 190: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 191: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 192: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 193: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 194: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 195: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 196: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 197: lcfs.v1.LostChunksReply
+	(*RefillRoom)(nil),               // 198: lcfs.v1.RefillRoom
+	(*LostChunk)(nil),                // 199: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 200: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 201: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 202: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 203: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 204: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 205: lcfs.v1.Tally
+	(*Operations)(nil),               // 206: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 207: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 208: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 209: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 210: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 211: lcfs.v1.DashboardReply
+	nil,                              // 212: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 213: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 214: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 215: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 216: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 217: lcfs.v1.LineageReply.BackupIndexEntry
+	nil,                              // 218: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 219: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
 	10,  // 1: lcfs.v1.Up.hello:type_name -> lcfs.v1.Hello
 	13,  // 2: lcfs.v1.Up.keep_alive:type_name -> lcfs.v1.KeepAlive
 	17,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
-	28,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
-	49,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	91,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
-	50,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	83,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
-	52,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	93,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	94,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	95,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	95,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
-	54,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
-	59,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
-	58,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
-	60,  // 17: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
-	46,  // 18: lcfs.v1.Up.list_projects:type_name -> lcfs.v1.ListProjects
-	44,  // 19: lcfs.v1.Up.find_ruling:type_name -> lcfs.v1.FindRuling
-	41,  // 20: lcfs.v1.Up.make_room:type_name -> lcfs.v1.MakeRoom
-	80,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
-	80,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
-	65,  // 23: lcfs.v1.Up.list_edits:type_name -> lcfs.v1.ListEdits
-	70,  // 24: lcfs.v1.Up.find_creators:type_name -> lcfs.v1.FindCreators
-	72,  // 25: lcfs.v1.Up.list_machines:type_name -> lcfs.v1.ListMachines
-	75,  // 26: lcfs.v1.Up.flush_mounts:type_name -> lcfs.v1.FlushMounts
-	77,  // 27: lcfs.v1.Up.find_open:type_name -> lcfs.v1.FindOpen
-	81,  // 28: lcfs.v1.Up.take_clean_up:type_name -> lcfs.v1.TakeCleanUp
-	62,  // 29: lcfs.v1.Up.find_names:type_name -> lcfs.v1.FindNames
+	30,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
+	51,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
+	93,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	52,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
+	85,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	54,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
+	95,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	96,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	97,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	97,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	56,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
+	61,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
+	60,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
+	62,  // 17: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
+	48,  // 18: lcfs.v1.Up.list_projects:type_name -> lcfs.v1.ListProjects
+	46,  // 19: lcfs.v1.Up.find_ruling:type_name -> lcfs.v1.FindRuling
+	43,  // 20: lcfs.v1.Up.make_room:type_name -> lcfs.v1.MakeRoom
+	82,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
+	82,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
+	67,  // 23: lcfs.v1.Up.list_edits:type_name -> lcfs.v1.ListEdits
+	72,  // 24: lcfs.v1.Up.find_creators:type_name -> lcfs.v1.FindCreators
+	74,  // 25: lcfs.v1.Up.list_machines:type_name -> lcfs.v1.ListMachines
+	77,  // 26: lcfs.v1.Up.flush_mounts:type_name -> lcfs.v1.FlushMounts
+	79,  // 27: lcfs.v1.Up.find_open:type_name -> lcfs.v1.FindOpen
+	83,  // 28: lcfs.v1.Up.take_clean_up:type_name -> lcfs.v1.TakeCleanUp
+	64,  // 29: lcfs.v1.Up.find_names:type_name -> lcfs.v1.FindNames
 	11,  // 30: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
 	12,  // 31: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
 	16,  // 32: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
-	23,  // 33: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	48,  // 34: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	51,  // 35: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	85,  // 36: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	89,  // 37: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	90,  // 38: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	84,  // 39: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	30,  // 40: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	53,  // 41: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	55,  // 42: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	79,  // 43: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	57,  // 44: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	61,  // 45: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	47,  // 46: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
-	45,  // 47: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
-	42,  // 48: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
-	43,  // 49: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
-	66,  // 50: lcfs.v1.Down.edits:type_name -> lcfs.v1.Edits
-	71,  // 51: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
-	73,  // 52: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
-	76,  // 53: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
-	78,  // 54: lcfs.v1.Down.open_files:type_name -> lcfs.v1.OpenFiles
-	63,  // 55: lcfs.v1.Down.found_names:type_name -> lcfs.v1.FoundNames
-	92,  // 56: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	95,  // 57: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	92,  // 58: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	86,  // 59: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	25,  // 33: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
+	50,  // 34: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	53,  // 35: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	87,  // 36: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	91,  // 37: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	92,  // 38: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	86,  // 39: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	32,  // 40: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	55,  // 41: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	57,  // 42: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	81,  // 43: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	59,  // 44: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	63,  // 45: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	49,  // 46: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
+	47,  // 47: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
+	44,  // 48: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
+	45,  // 49: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
+	68,  // 50: lcfs.v1.Down.edits:type_name -> lcfs.v1.Edits
+	73,  // 51: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
+	75,  // 52: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
+	78,  // 53: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
+	80,  // 54: lcfs.v1.Down.open_files:type_name -> lcfs.v1.OpenFiles
+	65,  // 55: lcfs.v1.Down.found_names:type_name -> lcfs.v1.FoundNames
+	94,  // 56: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	97,  // 57: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	94,  // 58: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	88,  // 59: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 60: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	92,  // 61: lcfs.v1.Hello.doubtful_locks:type_name -> lcfs.v1.Lock
-	95,  // 62: lcfs.v1.Welcome.regained:type_name -> lcfs.v1.LockLease
-	203, // 63: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	94,  // 61: lcfs.v1.Hello.doubtful_locks:type_name -> lcfs.v1.Lock
+	97,  // 62: lcfs.v1.Welcome.regained:type_name -> lcfs.v1.LockLease
+	205, // 63: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	15,  // 64: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	14,  // 65: lcfs.v1.KeepAlive.stopped:type_name -> lcfs.v1.Program
-	19,  // 66: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
-	20,  // 67: lcfs.v1.Get.list:type_name -> lcfs.v1.List
-	22,  // 68: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
-	22,  // 69: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
-	18,  // 70: lcfs.v1.Get.firm:type_name -> lcfs.v1.FirmTurn
-	23,  // 71: lcfs.v1.Listing.rows:type_name -> lcfs.v1.Rows
-	24,  // 72: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
-	25,  // 73: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	21,  // 74: lcfs.v1.Rows.tree:type_name -> lcfs.v1.Listing
-	27,  // 75: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	26,  // 76: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
-	29,  // 77: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	31,  // 78: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	32,  // 79: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	33,  // 80: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	34,  // 81: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	35,  // 82: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
-	36,  // 83: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
-	37,  // 84: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
-	39,  // 85: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
-	22,  // 86: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	38,  // 87: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
-	38,  // 88: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
-	38,  // 89: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
-	38,  // 90: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
-	23,  // 91: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	40,  // 92: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
-	56,  // 93: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	64,  // 94: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
-	68,  // 95: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	210, // 96: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
-	67,  // 97: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
-	69,  // 98: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
-	74,  // 99: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
-	82,  // 100: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	82,  // 101: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
-	82,  // 102: lcfs.v1.Snapshots.recent:type_name -> lcfs.v1.Snapshot
-	82,  // 103: lcfs.v1.Snapshots.clean_ups:type_name -> lcfs.v1.Snapshot
-	82,  // 104: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
-	88,  // 105: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	86,  // 106: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	88,  // 107: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 108: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	92,  // 109: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	92,  // 110: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	97,  // 111: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	98,  // 112: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	101, // 113: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	104, // 114: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	105, // 115: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	106, // 116: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	99,  // 117: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	116, // 118: lcfs.v1.Report.offer:type_name -> lcfs.v1.Offer
-	119, // 119: lcfs.v1.Report.reinstated:type_name -> lcfs.v1.Reinstated
-	108, // 120: lcfs.v1.Report.introduction:type_name -> lcfs.v1.Introduction
-	101, // 121: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	86,  // 122: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 123: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	100, // 124: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	26,  // 125: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	102, // 126: lcfs.v1.Usage.warnings:type_name -> lcfs.v1.DiskWarning
-	103, // 127: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 128: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	109, // 129: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	111, // 130: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	113, // 131: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	114, // 132: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	85,  // 133: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	121, // 134: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	115, // 135: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	120, // 136: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	110, // 137: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	117, // 138: lcfs.v1.Order.reinstate:type_name -> lcfs.v1.Reinstate
-	108, // 139: lcfs.v1.Order.introduction:type_name -> lcfs.v1.Introduction
-	112, // 140: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	118, // 141: lcfs.v1.Reinstate.chunks:type_name -> lcfs.v1.Lack
-	27,  // 142: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	26,  // 143: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	124, // 144: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
-	124, // 145: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
-	126, // 146: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	211, // 147: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
-	79,  // 148: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	212, // 149: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	213, // 150: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	82,  // 151: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	214, // 152: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	135, // 153: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
-	136, // 154: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
-	136, // 155: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
-	137, // 156: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
-	215, // 157: lcfs.v1.LineageReply.backup_index:type_name -> lcfs.v1.LineageReply.BackupIndexEntry
-	25,  // 158: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	25,  // 159: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	25,  // 160: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	85,  // 161: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	36,  // 162: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	36,  // 163: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	169, // 164: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	174, // 165: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	177, // 166: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	177, // 167: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	216, // 168: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	217, // 169: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	197, // 170: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	196, // 171: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
-	25,  // 172: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	85,  // 173: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	204, // 174: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	207, // 175: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 176: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 177: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 178: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 179: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	96,  // 180: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	157, // 181: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	159, // 182: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	170, // 183: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	170, // 184: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	172, // 185: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	161, // 186: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	163, // 187: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	165, // 188: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
-	167, // 189: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	175, // 190: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	175, // 191: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	175, // 192: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	178, // 193: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	145, // 194: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	147, // 195: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	149, // 196: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	151, // 197: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	153, // 198: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	155, // 199: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	180, // 200: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	182, // 201: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	184, // 202: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	186, // 203: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	188, // 204: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	190, // 205: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	201, // 206: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	194, // 207: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	198, // 208: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	198, // 209: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	192, // 210: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	125, // 211: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	128, // 212: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	130, // 213: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	132, // 214: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	208, // 215: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	134, // 216: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	139, // 217: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	143, // 218: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	141, // 219: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
-	205, // 220: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	122, // 221: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
-	5,   // 222: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 223: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 224: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 225: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	107, // 226: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	158, // 227: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	160, // 228: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	171, // 229: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	171, // 230: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	173, // 231: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	162, // 232: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	164, // 233: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	166, // 234: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
-	168, // 235: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	176, // 236: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	176, // 237: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	176, // 238: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	179, // 239: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	146, // 240: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	148, // 241: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	150, // 242: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	152, // 243: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	154, // 244: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	156, // 245: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	181, // 246: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	183, // 247: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	185, // 248: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	187, // 249: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	189, // 250: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	191, // 251: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	202, // 252: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	195, // 253: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	199, // 254: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	200, // 255: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	193, // 256: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	127, // 257: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	129, // 258: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	131, // 259: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	133, // 260: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	209, // 261: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	138, // 262: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	140, // 263: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	144, // 264: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	142, // 265: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
-	206, // 266: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	123, // 267: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
-	222, // [222:268] is the sub-list for method output_type
-	176, // [176:222] is the sub-list for method input_type
-	176, // [176:176] is the sub-list for extension type_name
-	176, // [176:176] is the sub-list for extension extendee
-	0,   // [0:176] is the sub-list for field type_name
+	21,  // 66: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
+	22,  // 67: lcfs.v1.Get.list:type_name -> lcfs.v1.List
+	24,  // 68: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
+	24,  // 69: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
+	20,  // 70: lcfs.v1.Get.firm:type_name -> lcfs.v1.FirmTurn
+	18,  // 71: lcfs.v1.Get.since:type_name -> lcfs.v1.Since
+	25,  // 72: lcfs.v1.Listing.rows:type_name -> lcfs.v1.Rows
+	26,  // 73: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
+	27,  // 74: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
+	23,  // 75: lcfs.v1.Rows.tree:type_name -> lcfs.v1.Listing
+	19,  // 76: lcfs.v1.Rows.delta:type_name -> lcfs.v1.Delta
+	29,  // 77: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	28,  // 78: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
+	31,  // 79: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	33,  // 80: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	34,  // 81: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	35,  // 82: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	36,  // 83: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	37,  // 84: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
+	38,  // 85: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
+	39,  // 86: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
+	41,  // 87: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
+	24,  // 88: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	40,  // 89: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
+	40,  // 90: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
+	40,  // 91: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
+	40,  // 92: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
+	25,  // 93: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	42,  // 94: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
+	58,  // 95: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	66,  // 96: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
+	70,  // 97: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
+	212, // 98: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	69,  // 99: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
+	71,  // 100: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
+	76,  // 101: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
+	84,  // 102: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	84,  // 103: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
+	84,  // 104: lcfs.v1.Snapshots.recent:type_name -> lcfs.v1.Snapshot
+	84,  // 105: lcfs.v1.Snapshots.clean_ups:type_name -> lcfs.v1.Snapshot
+	84,  // 106: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
+	90,  // 107: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	88,  // 108: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	90,  // 109: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 110: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	94,  // 111: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	94,  // 112: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	99,  // 113: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	100, // 114: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	103, // 115: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	106, // 116: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	107, // 117: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	108, // 118: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	101, // 119: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	118, // 120: lcfs.v1.Report.offer:type_name -> lcfs.v1.Offer
+	121, // 121: lcfs.v1.Report.reinstated:type_name -> lcfs.v1.Reinstated
+	110, // 122: lcfs.v1.Report.introduction:type_name -> lcfs.v1.Introduction
+	103, // 123: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	88,  // 124: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 125: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	102, // 126: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	28,  // 127: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	104, // 128: lcfs.v1.Usage.warnings:type_name -> lcfs.v1.DiskWarning
+	105, // 129: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 130: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	111, // 131: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	113, // 132: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	115, // 133: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	116, // 134: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	87,  // 135: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	123, // 136: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	117, // 137: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	122, // 138: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	112, // 139: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	119, // 140: lcfs.v1.Order.reinstate:type_name -> lcfs.v1.Reinstate
+	110, // 141: lcfs.v1.Order.introduction:type_name -> lcfs.v1.Introduction
+	114, // 142: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	120, // 143: lcfs.v1.Reinstate.chunks:type_name -> lcfs.v1.Lack
+	29,  // 144: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	28,  // 145: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	126, // 146: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
+	126, // 147: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
+	128, // 148: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
+	213, // 149: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	81,  // 150: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	214, // 151: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	215, // 152: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	84,  // 153: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	216, // 154: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	137, // 155: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	138, // 156: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
+	138, // 157: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
+	139, // 158: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
+	217, // 159: lcfs.v1.LineageReply.backup_index:type_name -> lcfs.v1.LineageReply.BackupIndexEntry
+	27,  // 160: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	27,  // 161: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	27,  // 162: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	87,  // 163: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	38,  // 164: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	38,  // 165: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	171, // 166: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	176, // 167: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	179, // 168: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	179, // 169: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	218, // 170: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	219, // 171: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	199, // 172: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	198, // 173: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
+	27,  // 174: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	87,  // 175: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	206, // 176: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	209, // 177: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 178: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 179: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 180: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 181: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	98,  // 182: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	159, // 183: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	161, // 184: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	172, // 185: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	172, // 186: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	174, // 187: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	163, // 188: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	165, // 189: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	167, // 190: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
+	169, // 191: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	177, // 192: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	177, // 193: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	177, // 194: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	180, // 195: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	147, // 196: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	149, // 197: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	151, // 198: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	153, // 199: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	155, // 200: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	157, // 201: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	182, // 202: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	184, // 203: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	186, // 204: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	188, // 205: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	190, // 206: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	192, // 207: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	203, // 208: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	196, // 209: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	200, // 210: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	200, // 211: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	194, // 212: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	127, // 213: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	130, // 214: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	132, // 215: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	134, // 216: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	210, // 217: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	136, // 218: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	141, // 219: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	145, // 220: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	143, // 221: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
+	207, // 222: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	124, // 223: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
+	5,   // 224: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 225: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 226: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 227: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	109, // 228: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	160, // 229: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	162, // 230: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	173, // 231: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	173, // 232: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	175, // 233: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	164, // 234: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	166, // 235: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	168, // 236: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
+	170, // 237: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	178, // 238: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	178, // 239: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	178, // 240: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	181, // 241: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	148, // 242: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	150, // 243: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	152, // 244: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	154, // 245: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	156, // 246: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	158, // 247: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	183, // 248: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	185, // 249: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	187, // 250: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	189, // 251: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	191, // 252: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	193, // 253: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	204, // 254: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	197, // 255: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	201, // 256: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	202, // 257: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	195, // 258: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	129, // 259: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	131, // 260: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	133, // 261: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	135, // 262: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	211, // 263: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	140, // 264: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	142, // 265: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	146, // 266: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	144, // 267: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
+	208, // 268: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	125, // 269: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
+	224, // [224:270] is the sub-list for method output_type
+	178, // [178:224] is the sub-list for method input_type
+	178, // [178:178] is the sub-list for extension type_name
+	178, // [178:178] is the sub-list for extension extendee
+	0,   // [0:178] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -17247,7 +17420,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Down_Lock)(nil),
 		(*Down_RecallLocks)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[27].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[29].OneofWrappers = []any{
 		(*Command_Commit)(nil),
 		(*Command_OpenChunk)(nil),
 		(*Command_CloseChunk)(nil),
@@ -17259,10 +17432,10 @@ func file_pkg_wire_control_proto_init() {
 		(*Command_DeleteProject)(nil),
 		(*Command_ReserveRoom)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[35].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[39].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[50].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[95].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[37].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[41].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[52].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[97].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -17275,7 +17448,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Reinstated)(nil),
 		(*Report_Introduction)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[106].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[108].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -17288,21 +17461,21 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_Reinstate)(nil),
 		(*Order_Introduction)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[121].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[124].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[125].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[123].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[126].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[127].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[142].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[156].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[162].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[128].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[129].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[144].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[158].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[164].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   217,
+			NumMessages:   219,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

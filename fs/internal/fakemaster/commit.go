@@ -32,6 +32,7 @@ func (m *Master) applyCommit(conn *Conn, c *meta.Commit, held []uint64) (freed [
 		}
 		return nil, refused
 	}
+	m.log = append(m.log, c)
 	for _, w := range c.Windows {
 		n, _ := m.inode(w.Ino)
 		m.changed[w.Ino] = append(m.changed[w.Ino], change{n.V, w.Index})

@@ -25,7 +25,7 @@ type Master struct {
 	Scarce bool
 	// MaxExtents bounds the extents in one answer; 0 = no limit.
 	MaxExtents int
-	// Forgets makes the masters forget which windows have changed recently.
+	// Forgets makes the masters forget which windows, names and inodes have changed recently.
 	Forgets bool
 
 	clock atomic.Int64 // the last result of Conn.Now
@@ -38,6 +38,7 @@ type Master struct {
 	chunks  map[lcfs.ChunkID]meta.Bytes // the chunks that a Commit has named
 	next    lcfs.Ino
 	changed map[lcfs.Ino][]change // windows of files, in the order of versions
+	log     []*meta.Commit        // the applied commits; the first one has the index 2
 }
 
 type row struct{ key, value []byte }
@@ -182,6 +183,10 @@ func (m *Master) answerGet(c *Conn, g *wire.Get) *wire.Rows {
 				add(mustParseDentry(row).Ino)
 			}
 		}
+	}
+	if s := g.Since; s != nil {
+		add(lcfs.Ino(s.Dir))
+		r.Delta = m.findDelta(s)
 	}
 	m.addFileRows(g, r)
 	return r

@@ -31,6 +31,7 @@ type cache struct {
 	opens        openInodes
 	leases       leases
 	savedWindows map[lcfs.Ino]*knownWindows // windows of files whose records must be fetched again
+	savedNames   map[lcfs.Ino]*earlierNames // likewise for directories
 	// nodes whose last name is gone, after the masters have applied that change; see evictIdleNodes
 	removed   []*Node
 	forgotten forgottenNodes
@@ -48,7 +49,9 @@ func newCache(cfg Config, saw func(int64), restart func(error)) *cache {
 		opens:        openInodes{},
 		noteVersion:  func(Version, bool) {},
 		savedWindows: map[lcfs.Ino]*knownWindows{},
-		leases:       leases{held: map[lcfs.Ino]*lease{}, returning: map[lcfs.Ino]*Returning{}}}
+		savedNames:   map[lcfs.Ino]*earlierNames{},
+		leases: leases{held: map[lcfs.Ino]*lease{}, returning: map[lcfs.Ino]*Returning{},
+			former: map[lcfs.Ino]*formerLease{}, logIndex: cfg.LogIndex}}
 }
 
 // Node is a cached inode. It is guarded by DB.mu: use it only inside the Tx that returned it.
@@ -61,12 +64,14 @@ type Node struct {
 	checked  uint64     // the record was current at some moment after this one
 	grants   uint64     // the record was current after the leader had sent this many grants
 	kept     uint64     // names has all changes that this mount has made since this moment
+	arrived  uint64     // the moment at which the mount created the inode, or got its last new record
 	names    map[string]entry
-	entries  int          // number of cached names that exist
-	complete bool         // names has every name
-	wide     bool         // the directory has, or had, more than maxWhole names
-	vast     bool         // the directory has, or had, too many names to list at once (fetch_pages.go)
-	sieve    *bloomFilter // nil, or contains at least all names that exist
+	earlier  *earlierNames // names of an earlier version, or nil
+	entries  int           // number of cached names that exist
+	complete bool          // names has every name
+	wide     bool          // the directory has, or had, more than maxWhole names
+	vast     bool          // the directory has, or had, too many names to list at once (fetch_pages.go)
+	sieve    *bloomFilter  // nil, or contains at least all names that exist
 	windows  windows
 	loose    bool             // another mount changed names during the listing: use them only once
 	listed   bool             // windows has the number and version of every window
@@ -248,6 +253,9 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 			checked, at = 0, forgotAt
 		}
 	}
+	if c.leases.comesTooLate(rec.Home(), checked, grants) {
+		checked, grants = 0, 0
+	}
 	if n != nil && !n.gone && n.Rec.V == rec.V {
 		n.Rec.Nlink, n.Rec.Atime, n.Rec.Quota = rec.Nlink, rec.Atime, rec.Quota
 		n.checked = max(n.checked, checked)
@@ -281,14 +289,17 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 	}
 	before := cmp.Or(n.cachedWindows(), c.savedWindows[rec.Ino])
 	delete(c.savedWindows, rec.Ino)
+	names := cmp.Or(n.cachedNames(), c.savedNames[rec.Ino])
+	delete(c.savedNames, rec.Ino)
 	*n = Node{sums: sums, key: k, told: rec.V, toldAt: c.clock, checked: checked, kept: at, busy: n.busy, used: true,
-		grants: grants, wide: n.isLargeDir(), vast: n.vast, place: n.place}
+		grants: grants, arrived: c.advanceClock(), wide: n.isLargeDir(), vast: n.vast, place: n.place}
 	n.setRecord(rec)
 	c.noteRead(n)
 	if none := (seal.Digest{}); sums.Rows == none { // an inode without rows needs no fetch
 		n.complete, n.listed, n.vast = true, true, false
 	}
 	n.inheritWindows(before)
+	n.inheritNames(names)
 	if none := (seal.Digest{}); sums.Xattrs == none {
 		n.xattrs = map[string]xattr{}
 	}

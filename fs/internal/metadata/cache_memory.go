@@ -45,6 +45,9 @@ func newLimits(cfg Config) limits {
 // rowBytes estimates the memory of a node's rows.
 func (n *Node) rowBytes() int {
 	sum := len(n.names) * cachedName
+	if n.earlier != nil {
+		sum += len(n.earlier.names) * cachedName
+	}
 	if d := n.reads; d != nil {
 		sum += (len(d.files) + len(d.subdirs)) * indexedName
 	}
@@ -69,6 +72,7 @@ func (n *Node) rowBytes() int {
 func answerBytes(g *wire.Get, rows *wire.Rows) int {
 	sum := max(len(g.Names), len(rows.GetDentries()))*cachedName + len(rows.GetExtents())*cachedExtent +
 		(len(g.Windows)+len(rows.GetWindows()))*cachedWindow + (len(g.Windows)+len(g.WindowLists))*cachedFile
+	sum += len(rows.GetDelta().GetAdded()) * cachedName
 	for _, l := range rows.GetTree() {
 		sum += len(l.Rows.GetDentries()) * cachedName
 	}

@@ -73,9 +73,10 @@ type Config struct {
 	// KeyringRefused reports whether the masters lack the keyring of Ring. They may then be unable
 	// to count compressed extents. nil: they have it.
 	KeyringRefused func() bool
-	// RoundTrip and Grants are the methods of the session; nil: they return 0.
+	// RoundTrip, Grants and LogIndex are the methods of the session; nil: they return 0.
 	RoundTrip func() time.Duration
 	Grants    func() uint64
+	LogIndex  func() uint64
 	// nil except in tests. The fault point names.current makes reads trust old cached records. A
 	// process can die at journal.recorded, journal.built and journal.answered.
 	Fault *fault.Set
@@ -115,6 +116,9 @@ func New(cfg Config, m Master) *DB {
 	}
 	if cfg.Grants == nil {
 		cfg.Grants = func() uint64 { return 0 }
+	}
+	if cfg.LogIndex == nil {
+		cfg.LogIndex = func() uint64 { return 0 }
 	}
 	if cfg.KeyringRefused == nil {
 		cfg.KeyringRefused = func() bool { return false }
@@ -396,6 +400,7 @@ func (v *DB) Reset(cause error, renew func()) {
 	v.contradicted = false
 	v.opens.markForRecheck(v.nodes, v.journal.shared)
 	clear(v.nodes)
+	clear(v.savedNames)
 	v.scheduleOpenRecheck()
 }
 

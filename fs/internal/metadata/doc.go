@@ -45,6 +45,21 @@
 // that need these inodes wait. The mount returns the lease (Return) when the changes are applied,
 // file data is flushed and the kernel's cache has expired.
 //
+// # Catching up
+//
+// Another mount's change in a directory ends the lease, and outdates the directory's record. The
+// mount keeps the earlier names (cache_names.go) and the former lease (leases_former.go), and its
+// next request there asks the leader what has changed since (fetch_since.go).
+//
+// The digest is a sum over the names. So the mount accepts the changed names if the earlier digest,
+// plus the added rows, less the removed ones, is the digest in the new record. That also works for
+// a part of a directory. Otherwise the mount drops the earlier names.
+//
+// The answer also lists the inodes that have changed since the former lease. The new lease then
+// vouches for all other records that the former one vouched for. A leader that omits an inode gains
+// nothing: it could as well send the old record. A record that was read before the new grant may be
+// installed after that list, and is then not trusted.
+//
 // # Busy nodes and refused changes
 //
 // While a change that was sent alone is in flight, its nodes are busy. Operations that need a busy

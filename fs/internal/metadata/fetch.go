@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -60,27 +61,33 @@ func (f *fetcher) getIfFree(ctx context.Context, g *wire.Get) (*wire.Rows, uint6
 }
 
 func (f *fetcher) fetchInodes(ctx context.Context, inos ...lcfs.Ino) error {
-	for len(inos) > 0 {
-		part := inos[:min(len(inos), pageSize)]
-		inos = inos[len(part):]
-		g := &wire.Get{Inodes: make([]uint64, len(part))}
-		for i, ino := range part {
-			g.Inodes[i] = uint64(ino)
-		}
-		rows, at, err := f.getRows(ctx, g)
-		if err != nil {
-			return err
-		}
-		f.cache.mu.Lock()
-		err = f.cache.installInodes(rows, at, nil)
-		if err == nil && len(rows.Inodes) < len(part) {
-			f.cache.markMissingInodesGone(part, rows, at)
-		}
-		f.cache.mu.Unlock()
-		if err != nil {
+	for part := range slices.Chunk(inos, pageSize) {
+		if err := f.fetchPageOfInodes(ctx, part, nil); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// fetchPageOfInodes reads inodes with one request. u may be nil.
+func (f *fetcher) fetchPageOfInodes(ctx context.Context, inos []lcfs.Ino, u *catchUp) error {
+	g := &wire.Get{Inodes: make([]uint64, len(inos))}
+	for i, ino := range inos {
+		g.Inodes[i] = uint64(ino)
+	}
+	rows, at, err := f.getAndCatchUp(ctx, g, u)
+	if err != nil {
+		return err
+	}
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	if err := f.cache.installInodes(rows, at, nil); err != nil {
+		return err
+	}
+	if u != nil || len(rows.Inodes) < len(inos) {
+		f.cache.markMissingInodesGone(inos, rows, at)
+	}
+	f.applyCatchUp(u, rows, at)
 	return nil
 }
 

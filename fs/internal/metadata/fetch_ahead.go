@@ -23,7 +23,7 @@ const (
 
 // dirPrefetch counts the requests in a directory, and tracks the prefetch of its names.
 type dirPrefetch struct {
-	lease          uint64 // lease.since of the lease under which the prefetch of names began
+	lease          uint64 // lease.trusted of the lease under which the prefetch of names began
 	names, extents int    // requests
 	after          []byte
 	listed         int  // names up to after

@@ -55,7 +55,7 @@ func (c *cache) saveWindows(n *Node, b *batch) {
 	c.savedWindows[n.Rec.Ino] = k
 }
 
-const maxKept = 64 // files whose windows wait for a new record
+const maxKept = 64 // inodes whose windows or names wait for a new record
 
 func (k *knownWindows) dropWindow(i uint32) {
 	w := k.windows.of[i]

@@ -90,7 +90,7 @@ func (f *fetcher) fetchListingOnce(ctx context.Context, n *Node, ino lcfs.Ino, a
 
 // setAllNames makes a directory complete.
 func (n *Node) setAllNames(all map[string]entry) {
-	n.names, n.entries, n.complete, n.vast, n.sieve = all, len(all), true, false, nil
+	n.names, n.entries, n.complete, n.vast, n.sieve, n.earlier = all, len(all), true, false, nil, nil
 }
 
 func digestMismatchError(ino lcfs.Ino) error {

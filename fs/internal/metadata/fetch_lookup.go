@@ -27,6 +27,7 @@ type lookup struct {
 	prefetched map[string]entry // the prefetched names
 	sum        seal.Digest      // digest of prefetched, if whole is set
 	more       bool             // more names follow the prefetched ones
+	catchUp    *catchUp         // nil: the cache has nothing of the directory that could be out of date
 }
 
 // fetchNames reads a directory, some of its names and their inodes. It retries an inconsistent
@@ -58,7 +59,7 @@ func (f *fetcher) fetchNamesOnce(ctx context.Context, dir lcfs.Ino, names []stri
 	for _, ino := range q.inodes {
 		g.Inodes = append(g.Inodes, uint64(ino))
 	}
-	rows, at, err := f.getRows(ctx, g)
+	rows, at, err := f.getAndCatchUp(ctx, g, q.catchUp)
 	if err != nil {
 		return err
 	}
@@ -70,6 +71,7 @@ func (f *fetcher) fetchNamesOnce(ctx context.Context, dir lcfs.Ino, names []stri
 	if err := f.cache.installInodes(rows, at, nil); err != nil {
 		return err
 	}
+	f.applyCatchUp(q.catchUp, rows, at)
 	return f.cacheNames(q, recordVersionIn(rows, dir), at)
 }
 
@@ -86,13 +88,16 @@ func (f *fetcher) newLookup(dir lcfs.Ino, names []string) *lookup {
 	if err != nil { // the cached record is from before a change of the volume's key
 		return nil
 	}
-	q := &lookup{dir: dir, fid: n.Rec.FID, k: k, names: names}
-	if l := f.cache.leases.leaseCovering(n); l != nil && l.since != n.ahead.lease {
+	q := &lookup{dir: dir, fid: n.Rec.FID, k: k, names: names, catchUp: f.cache.newCatchUp(dir)}
+	if l := f.cache.leases.leaseCovering(n); l != nil && q.catchUp == nil && l.trusted.moment != n.ahead.lease {
 		// the records that came under an earlier lease are not trusted
 		a := &n.ahead
-		a.lease, a.names, a.after, a.listed, a.over = l.since, 0, nil, 0, false
+		a.lease, a.names, a.after, a.listed, a.over = l.trusted.moment, 0, nil, 0, false
 	}
-	if len(names) == 1 {
+	if n.earlier != nil && n.earlier.complete {
+		return q
+	}
+	if len(names) == 1 && n.earlier == nil {
 		if e := n.names[names[0]]; n.vast && e.Ino != 0 && f.cache.leases.hasAnyLease(n) {
 			q.inodes = n.inOrder.inodesToFetchWith(e.Ino, n.names, f.cache.nodes)
 		} else {

@@ -103,6 +103,8 @@ func (v *DB) Next(ctx context.Context, dir lcfs.Ino, w *DirCursor) error {
 		case n.complete:
 			at := w.currentCookie()
 			w.From, w.Page, w.End = at, entriesAfterCookie(n.names, at), true
+		case n.earlier != nil && n.earlier.complete:
+			return tx.requestFetch(func(ctx context.Context) error { return v.fetch.fetchInode(ctx, dir) })
 		case !n.vast:
 			return tx.requestFetch(func(ctx context.Context) error { return v.fetch.fetchListing(ctx, dir) })
 		default:

@@ -168,6 +168,7 @@ func (j *journal) dropRefusedNodes(b *batch, why error) {
 		if j.cache.nodes[n.Rec.Ino] == n {
 			if b.alone && lcfs.KindOf(why) == lcfs.Conflict {
 				j.cache.saveWindows(n, b)
+				j.cache.saveNames(n, b)
 			}
 			delete(j.cache.nodes, n.Rec.Ino)
 			if n.Rec.V <= 1 { // the inode was new: a new directory takes its lease with it

@@ -24,13 +24,13 @@ const (
 // was created in the directory, except subdirectories (meta.Inode.Home). The lease on
 // lcfs.WholeVolume covers everything; a mount that holds it holds no other lease.
 type lease struct {
-	write  bool
-	used   bool      // an operation has used an inode that it covers
-	spare  bool      // the mount itself has asked for the recall; see spareLeases
-	since  uint64    // moment of the grant: records read earlier are not trusted
-	number uint64    // of the grant, see Node.grants; 0: the lease came with none
-	began  time.Time // time of the grant; a directory that this mount created inherits it
-	kernel time.Time // when the kernel's cache will have expired
+	write   bool
+	used    bool // an operation has used an inode that it covers
+	spare   bool // the mount itself has asked for the recall; see spareLeases
+	granted grantPoint
+	trusted grantPoint // records read earlier are not trusted; see extendTrust
+	began   time.Time  // time of the grant; a directory that this mount created inherits it
+	kernel  time.Time  // when the kernel's cache will have expired
 }
 
 // leases holds the leases of this mount, and the recalled leases that it has yet to return. Guarded
@@ -40,6 +40,8 @@ type leases struct {
 	wanted time.Time           // time of the last recall
 	// leases that have ended here and that the masters still count as held
 	returning map[lcfs.Ino]*Returning
+	former    map[lcfs.Ino]*formerLease
+	logIndex  func() uint64 // see Config.LogIndex
 
 	shared  *handover.Memory
 	records map[lcfs.Ino]handover.Record // see updateHandoverRecord
@@ -61,11 +63,13 @@ func (ls *leases) leaseCovering(n *Node) *lease {
 	return ls.held[n.Rec.Home()]
 }
 
-// vouchesFor reports whether the record of n, which l covers, was read after the grant: the mount
-// asked for it after the grant had arrived, or the leader says so.
-func (l *lease) vouchesFor(n *Node) bool {
-	return n.checked >= l.since || l.number != 0 && n.grants >= l.number
+// newLease returns a lease that the mount has got just now.
+func newLease(write bool, granted grantPoint) *lease {
+	return &lease{write: write, granted: granted, trusted: granted, began: time.Now()}
 }
+
+// vouchesFor reports whether the record of n, which l covers, is current.
+func (l *lease) vouchesFor(n *Node) bool { return l.trusted.precedes(n.checked, n.grants) }
 
 // hasWriteLease reports whether a write lease covers n: no other mount may read or change n.
 func (ls *leases) hasWriteLease(n *Node) bool {
@@ -101,14 +105,14 @@ func (ls *leases) grant(dirs []lcfs.Ino, write bool, at, number uint64) {
 	if slices.Contains(dirs, lcfs.WholeVolume) { // the masters have dropped the other leases
 		clear(ls.held)
 		clear(ls.returning)
+		clear(ls.former)
 		defer ls.dropEndedRecords() // only once the new lease has its record
 	}
 	now := time.Now()
 	for _, ino := range dirs {
 		l := ls.held[ino]
 		if l == nil {
-			l = &lease{since: at, began: now}
-			l.number = number
+			l = newLease(write, grantPoint{at, number})
 			ls.held[ino] = l
 		}
 		l.write = write
@@ -121,7 +125,8 @@ func (ls *leases) grant(dirs []lcfs.Ino, write bool, at, number uint64) {
 
 // inheritedLease returns a lease of the previous process, under which the kernel may still cache.
 func inheritedLease(ino lcfs.Ino, write bool, at uint64) *lease {
-	l := &lease{write: write, since: at, began: time.Now(), kernel: time.Now().Add(2 * dirTrust)}
+	l := newLease(write, grantPoint{moment: at})
+	l.kernel = time.Now().Add(2 * dirTrust)
 	if ino == lcfs.WholeVolume {
 		l.kernel = l.kernel.Add(volumeTrust)
 	}
@@ -137,6 +142,7 @@ func (ls *leases) end(ino lcfs.Ino) {
 func (ls *leases) endAll() {
 	clear(ls.held)
 	clear(ls.returning)
+	clear(ls.former)
 	ls.dropEndedRecords()
 }
 
@@ -157,6 +163,7 @@ func (ls *leases) recall(dirs []lcfs.Ino) (r *Returning, free map[lcfs.Ino]struc
 		if !l.spare {
 			ls.wanted = time.Now()
 		}
+		ls.rememberLease(ino, l)
 		kernel := time.Until(l.kernel)
 		r.Kernel = max(r.Kernel, kernel)
 		switch {
@@ -315,6 +322,7 @@ func (v *DB) EndReadLeases() {
 	defer v.mu.Unlock()
 	maps.DeleteFunc(v.leases.held, func(_ lcfs.Ino, l *lease) bool { return !l.write })
 	maps.DeleteFunc(v.leases.returning, func(ino lcfs.Ino, r *Returning) bool { return !r.hasWriteLease(ino) })
+	clear(v.leases.former)
 	v.leases.dropEndedRecords()
 }
 

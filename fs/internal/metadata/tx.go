@@ -141,7 +141,7 @@ func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 		return nil, tx.BypassJournal()
 	}
 	if !tx.isCurrent(n) {
-		return nil, tx.requestFetch(func(ctx context.Context) error { return tx.v.fetch.fetchInodes(ctx, ino) })
+		return nil, tx.requestFetch(func(ctx context.Context) error { return tx.v.fetch.fetchInode(ctx, ino) })
 	}
 	n.used = true
 	if n.gone || !tx.v.opens.handlesStayValid(n) || tx.writes && n.Rec.Nlink == 0 && !tx.v.opens.preventsFreeing(ino) {
@@ -236,6 +236,9 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 		if o := &dir.inOrder; o.coming != nil && e.Ino <= o.last {
 			come := o.coming
 			return nil, nil, tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, come) })
+		}
+		if c != nil && !c.gone && v.leases.hasAnyLease(dir) && v.leases.former[c.Rec.Home()] != nil {
+			return nil, nil, tx.requestFetch(func(ctx context.Context) error { return v.fetch.fetchInode(ctx, e.Ino) })
 		}
 		return nil, nil, tx.requestFetch(ask) // fetch the name too: it may have gone with the inode
 	}
@@ -356,8 +359,11 @@ func (tx *Tx) Xattr(n *Node, name string) ([]byte, error) {
 // ContentVersion returns a number that stays the same only if no other mount can have changed the
 // inode.
 func (tx *Tx) ContentVersion(n *Node) uint64 {
-	if l := tx.v.leases.leaseCovering(n); l != nil {
-		return l.since | 1<<63
+	if whole := tx.v.leases.held[lcfs.WholeVolume]; whole != nil {
+		return whole.granted.moment | 1<<63
+	}
+	if tx.v.leases.hasAnyLease(n) {
+		return n.arrived | 1<<62 // unlike the lease, this outlasts a recall
 	}
 	return n.Rec.V
 }

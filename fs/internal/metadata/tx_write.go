@@ -113,14 +113,16 @@ func (tx *Tx) addInode(parent lcfs.Ino, fid lcfs.FID, rec *meta.Inode) {
 	if err != nil {
 		panic("metadata: there is no key to write with: " + err.Error())
 	}
-	n := &Node{key: k, checked: v.clock, complete: true, listed: true, xattrs: map[string]xattr{}, used: true}
+	n := &Node{key: k, checked: v.clock, arrived: v.clock, complete: true, listed: true, xattrs: map[string]xattr{},
+		used: true}
 	n.setRecord(*rec)
 	n.notePlace(parent, fid)
 	v.noteRead(n)
 	v.nodes[rec.Ino] = n
 	if up := v.leases.held[parent]; rec.IsDir() && tx.journaled && up != nil {
 		// no other mount can know the new directory yet
-		v.leases.held[rec.Ino] = &lease{write: true, since: v.clock, began: up.began}
+		l := newLease(true, grantPoint{moment: v.clock})
+		l.began, v.leases.held[rec.Ino] = up.began, l
 		v.leases.updateHandoverRecord(rec.Ino)
 	}
 	tx.noteKernelTrust(n)

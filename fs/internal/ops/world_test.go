@@ -124,7 +124,8 @@ func (w *world) mount(t testing.TB, jitter bool, change ...func(*metadata.Config
 	log := slog.New(slog.DiscardHandler)
 	lost := losses.New()
 	m := &mount{conn: w.Connect(jitter), keeper: salvage.New(salvage.Config{Host: "host", Losses: lost, Log: log})}
-	cfg := metadata.Config{Ring: w.ring, Root: w.root, Losses: lost, Keep: m.keeper, Log: log}
+	cfg := metadata.Config{Ring: w.ring, Root: w.root, Losses: lost, Keep: m.keeper, Log: log,
+		LogIndex: w.LogIndex}
 	for _, f := range change {
 		f(&cfg)
 	}

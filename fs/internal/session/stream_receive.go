@@ -66,6 +66,14 @@ func (s *Session) notePosition(d *wire.Down) {
 	}
 }
 
+// LogIndex returns the index of a command that the masters have applied, as of their last message.
+// It returns 0 if none is known.
+func (s *Session) LogIndex() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.position.GetIndex()
+}
+
 // noteIncarnation calls Config.WentBack if a message is the first of another incarnation. mu is not
 // held.
 func (s *Session) noteIncarnation(d *wire.Down) {

@@ -76,6 +76,7 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 		dirs.add(lcfs.Ino(n.Parent))
 	}
 	dirs.add(lcfs.Ino(g.List.GetIno()))
+	dirs.add(lcfs.Ino(g.Since.GetDir()))
 	answer := func() (gate <-chan struct{}) {
 		gate = t.tryGet(id, g, &dirs)
 		if gate == nil {
@@ -234,6 +235,9 @@ func (a *rowCollector) addRequested(g *wire.Get) {
 	}
 	if g.List != nil {
 		a.addListing(g.List)
+	}
+	if g.Since != nil {
+		a.addDelta(g.Since)
 	}
 	for _, w := range g.Windows {
 		a.addWindow(lcfs.Ino(w.Ino), w.Index, w.From)

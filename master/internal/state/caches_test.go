@@ -66,3 +66,40 @@ func TestChangedWindows(t *testing.T) {
 		t.Errorf("%d changes are remembered", n)
 	}
 }
+
+func TestChangesInDirectory(t *testing.T) {
+	const dir, file, other = 5, 6, 7
+	m := &Machine{recentDirs: newRecentDirs(10)}
+	v := &View{&reader{m: m}}
+	name := func(text string) []meta.Dentry { return []meta.Dentry{{Parent: dir, Name: []byte(text), Ino: file}} }
+	rename := func(index uint64, from, to string) {
+		m.recentDirs.recordCommit(index, &meta.Commit{Removed: name(from), Dentries: name(to), Inodes: []meta.Inode{
+			{Ino: dir, Mode: meta.TypeDir, V: index}, {Ino: file, Mode: meta.TypeFile, Parent: other, V: index}}})
+	}
+	rename(11, "a", "b")
+	rename(12, "b", "c")
+	rename(13, "c", "d")
+	isOnly := func(rows [][]byte, text string) bool {
+		return len(rows) == 1 && slices.Equal(rows[0], name(text)[0].Append(nil))
+	}
+	if removed, added := v.ChangedNames(dir, 11, 4); !isOnly(removed, "b") || !isOnly(added, "d") {
+		t.Errorf("%d names are removed, and %d added", len(removed), len(added))
+	}
+	if removed, added := v.ChangedNames(dir, 11, 3); len(removed)+len(added) > 0 {
+		t.Error("the limit does not count")
+	}
+	expect := func(index uint64, isKnown bool, want ...lcfs.Ino) {
+		t.Helper()
+		if got, ok := v.ChangedUnderLease(other, index); ok != isKnown || !slices.Equal(got, want) {
+			t.Errorf("after index %d: %v, %v", index, got, ok)
+		}
+	}
+	expect(9, false)
+	expect(10, true, file)
+	expect(13, true)
+	for index := range uint64(maxRecent) { // each has four rows
+		rename(14+index, "x", "y")
+	}
+	expect(13, false)
+	expect(maxRecent, true, file)
+}

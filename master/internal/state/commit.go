@@ -58,6 +58,7 @@ func (t *tx) applyCommit(k *SessionCommand, b *Commit) *Result {
 		t.markMovedChunks(c.Extents)
 		t.recordEdits(k.SID, c, changes, b.FirstWrite)
 		t.m.recent.recordCommit(c)
+		t.m.recentDirs.recordCommit(t.index, c)
 		return &Result{}
 	})
 }

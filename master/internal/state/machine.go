@@ -64,14 +64,15 @@ type Machine struct {
 	flushed *sync.Cond // on mu: flushes has risen
 	store   store      // guarded by mu
 	// guarded by mu: over the store, oldest first; all but the last are frozen
-	gens      []*generation
-	flushes   int             // guarded by mu
-	totals    totals          // guarded by mu
-	kept      uint64          // guarded by mu: Applied as of the last frozen generation or the store
-	recent    recentWindows   // guarded by mu
-	checksums recentChecksums // guarded by mu
-	written   bytesWritten    // guarded by mu
-	raised    raisedChunks    // guarded by mu
+	gens       []*generation
+	flushes    int             // guarded by mu
+	totals     totals          // guarded by mu
+	kept       uint64          // guarded by mu: Applied as of the last frozen generation or the store
+	recent     recentWindows   // guarded by mu
+	recentDirs recentDirs      // guarded by mu
+	checksums  recentChecksums // guarded by mu
+	written    bytesWritten    // guarded by mu
+	raised     raisedChunks    // guarded by mu
 
 	saved      uint64 // guarded by mu: Applied as of the store
 	stored     int64  // guarded by mu: bytes of the store's pages in use
@@ -156,7 +157,7 @@ func (m *Machine) useStore(s store) error {
 	m.store, m.totals, m.kept = s, next, next.Applied
 	m.saved, m.stored = next.Applied, s.Used()
 	m.gens = []*generation{newGeneration()}
-	m.checksums, m.raised = recentChecksums{}, raisedChunks{}
+	m.checksums, m.raised, m.recentDirs = recentChecksums{}, raisedChunks{}, newRecentDirs(next.Applied)
 	m.checksums.add(StateChecksum{next.Applied, next.Sum})
 	m.flushes++
 	m.servers.Store(nil)
