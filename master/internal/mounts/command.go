@@ -105,11 +105,31 @@ func (q *commandPipeline) submit(p *proposal) {
 			err = lcfs.Errorf("commit", lcfs.Conflict, "another mount may hold a lease on files or directories that the commit changes")
 		}
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		p.wait = func() (any, error) { return nil, err }
-	} else {
+	case q.isStale(p):
+		p.wait = func() (any, error) { return &state.Result{Kind: lcfs.Conflict}, nil }
+	default:
 		p.wait = q.term.Node.Submit(entry, p.mayUseReserve())
 	}
+}
+
+// isStale reports whether the state would refuse a commit for an old version, so that the log need
+// not sync it. Versions only grow, so a repetition is refused again. The chunks of a commit take
+// effect despite such a refusal, and need the log.
+func (q *commandPipeline) isStale(p *proposal) (yes bool) {
+	if p.access == nil || !p.access.MayLoseRace() || len(p.commit.Chunks) > 0 {
+		return false
+	}
+	q.t.all.view(func(v *state.View) {
+		isReplaced := func(n meta.Inode) bool {
+			stored, _ := v.Inode(n.Ino)
+			return stored.V >= max(n.V, 1)
+		}
+		yes = slices.ContainsFunc(p.commit.Inodes, isReplaced) && !v.HasResult(q.t.sid, p.command.Seq)
+	})
+	return yes
 }
 
 // wasApplied reports whether the command has already been applied, which means that the mount

@@ -42,8 +42,9 @@ type Access struct {
 	alone bool
 	dirs  []lcfs.Ino
 
-	commit *pendingCommit
-	tenure time.Duration // see AskForTenure
+	commit  *pendingCommit
+	mayLose bool          // see MayLoseRace
+	tenure  time.Duration // see AskForTenure
 }
 
 // Alone reports whether the session held the volume lease when the access began, so that no other

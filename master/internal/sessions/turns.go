@@ -142,18 +142,28 @@ func (t *Table) HasFirmTurns(sid lcfs.SessionID, dirs []lcfs.Ino) bool {
 // inodes. The Access is also nil if the commit would overtake a firm turn.
 func (t *Table) BeginCommit(now time.Time, sid lcfs.SessionID, seq uint64, c *meta.Commit,
 	dirs []lcfs.Ino) (*Access, []Action) {
-	use := dirUse{sid: sid, write: true, commit: &pendingCommit{c, seq, now}}
-	if t.overtakesFirmTurn(sid, c, dirs) {
-		// A new stream may repeat a commit that is still under way. After a refusal, the mount
-		// would make its change a second time.
-		if use.commit = t.findPendingCommit(sid, seq, dirs); use.commit == nil {
-			return nil, nil
-		}
+	// A new stream may repeat a commit that is still under way. After a refusal, the mount would
+	// make its change a second time.
+	first := t.findPendingCommit(sid, seq, dirs)
+	if first == nil && t.overtakesFirmTurn(sid, c, dirs) {
+		return nil, nil
 	}
-	return t.tryAccess(now, use, dirs, true)
+	use := dirUse{sid: sid, write: true, commit: cmp.Or(first, &pendingCommit{c, seq, now})}
+	v, actions := t.tryAccess(now, use, dirs, true)
+	if v != nil {
+		v.mayLose = first == nil && !t.hasLeasesOn(sid, true, dirs)
+	}
+	return v, actions
 }
 
+// MayLoseRace reports whether the access is that of a commit which the leader should compare with
+// the present versions: no write lease protects it, and it repeats no commit under way.
+func (v *Access) MayLoseRace() bool { return v.mayLose }
+
 func (t *Table) findPendingCommit(sid lcfs.SessionID, seq uint64, dirs []lcfs.Ino) *pendingCommit {
+	if len(dirs) == 0 {
+		return nil
+	}
 	isSame := func(u dirUse) bool { return u.sid == sid && u.commit != nil && u.commit.seq == seq }
 	for _, d := range [...]*directory{t.dirs[dirs[0]], t.dirs[lcfs.WholeVolume]} {
 		if d == nil {
