@@ -16,6 +16,12 @@
 // (line.go). PROGRAM is the path of an lcfs, or moosefs. Without any, bench only checks its flags.
 // -compress NAME turns compression on in that filesystem.
 //
+//	bench -sharing [FLAG]… NAME=DIR…
+//
+// With -sharing, bench measures the rows of test/bench/sharing (sharing.go). Each DIR has five
+// mounts of one filesystem, as 0/mnt to 4/mnt. Without any DIR, bench only checks its flags. The
+// tables also have counts (counts.go), and mark wrong and stale answers (answers.go).
+//
 //	bench -report [-chart SVG] [-only REGEXP] FILE…
 //
 // With -report, bench measures nothing. It reads the JSON files of earlier runs (record.go), prints

@@ -6,6 +6,8 @@ import (
 	"io"
 	"slices"
 	"text/tabwriter"
+
+	"lcfs/test/bench/sharing"
 )
 
 // figures has the measurements of one row: for each place, the value of each run.
@@ -18,6 +20,8 @@ type figures struct {
 	Ratios map[string]ratio `json:"ratios"`
 	// slower, faster or same as the earlier version, if one is measured, too
 	Verdict string `json:"verdict,omitempty"`
+	// for each place, the checked answers of all runs, if the row has several mounts
+	Answers map[string]sharing.Answers `json:"answers,omitempty"`
 }
 
 // ratio has the ratio of the medians, and the least and the greatest ratio of single runs.
@@ -59,6 +63,7 @@ type results struct {
 	Rates     []*figures `json:"rows"`
 	Processor []*figures `json:"processor_time,omitempty"`
 	Switches  []*figures `json:"switches,omitempty"`
+	Counts    []*figures `json:"counts,omitempty"` // of rows with several mounts
 	Versions  *versions  `json:"versions,omitempty"`
 
 	// Behind a line, Rates has times, and these replace Processor and Switches.
@@ -82,7 +87,7 @@ func addFigure(to *[]*figures, f figures, place string, value float64) {
 }
 
 func (r *results) computeRatios(places []place) {
-	for _, f := range slices.Concat(r.Rates, r.Processor, r.Switches, r.RoundTrips, r.Bytes) {
+	for _, f := range slices.Concat(r.Rates, r.Processor, r.Switches, r.Counts, r.RoundTrips, r.Bytes) {
 		f.computeRatios(places)
 	}
 }
@@ -95,6 +100,7 @@ func (r *results) print(to io.Writer, places []place) error {
 		{"row", r.Rates},
 		{"processor time of the whole machine", r.Processor},
 		{"switches between threads", r.Switches},
+		{"requests to the leader, and syncs of the whole machine", r.Counts},
 		{"sequential round trips", r.RoundTrips},
 		{"bytes in the busier direction", r.Bytes},
 	} {
@@ -123,6 +129,9 @@ func (r *results) print(to io.Writer, places []place) error {
 	}
 	_, err := fmt.Fprintf(to, "vs: how many times as good %s is. Above 1 it is ahead, in every row: where less is better, the ratio is turned round.\n",
 		places[0].name)
+	if err == nil {
+		err = r.printFaults(to, places)
+	}
 	if err == nil && r.Versions != nil {
 		err = r.Versions.print(to, r.Rates)
 	}
@@ -135,7 +144,7 @@ func (f *figures) print(w io.Writer, places []place) {
 		if runs := f.Runs[p.name]; len(runs) > 0 && f.Unit == countUnit {
 			fmt.Fprintf(w, "%.0f", median(runs))
 		} else if len(runs) > 0 {
-			fmt.Fprintf(w, "%.*f", significantDecimals(median(runs)), median(runs))
+			fmt.Fprint(w, f.markFaults(fmt.Sprintf("%.*f", significantDecimals(median(runs)), median(runs)), p.name))
 		}
 		fmt.Fprint(w, "\t")
 	}

@@ -24,6 +24,10 @@ type config struct {
 	line, logs string
 	compress   string // the name of a place
 	env        []string
+
+	sharing       bool
+	seconds       float64 // of a row with several mounts
+	countsCommand string  // for the shell
 }
 
 func main() {
@@ -41,6 +45,9 @@ func main() {
 	flag.StringVar(&c.compress, "compress", "", "with -line: turn compression on for this NAME")
 	flag.Func("env", "with -line: KEY=VALUE for the environment of servers and mounts",
 		func(v string) error { c.env = append(c.env, v); return nil })
+	flag.BoolVar(&c.sharing, "sharing", false, "measure the rows with several mounts; each DIR has them as 0/mnt to 4/mnt")
+	flag.Float64Var(&c.seconds, "seconds", 2, "with -sharing: the time of a row")
+	flag.StringVar(&c.countsCommand, "counts", "", "with -sharing: shell command that prints the counters of $1, a number and a name on each line")
 	report := flag.Bool("report", false, "measure nothing: read the FILEs that -json wrote, and print their Markdown table")
 	chart := flag.String("chart", "", "with -report: also draw the table as SVG, into this file")
 	only := flag.String("only", "", "with -report: only the rows whose names match this regular expression")
@@ -58,7 +65,9 @@ func main() {
 		}
 		places = append(places, place{name, dir})
 	}
-	if len(places) == 0 && (c.line == "" || flag.NArg() > 0) || *chart != "" || *only != "" || c.versions && len(places) < 3 {
+	onlyChecksFlags := flag.NArg() == 0 && (c.line != "" || c.sharing)
+	lacksPlaces := (len(places) == 0 && !onlyChecksFlags) || (c.versions && len(places) < 3)
+	if lacksPlaces || *chart != "" || *only != "" {
 		fmt.Fprintln(os.Stderr, "usage: bench [flags] NAME=DIR NAME=DIR…, three or more with -versions; or bench -report [-chart SVG] [-only REGEXP] FILE…; see bench -h")
 		os.Exit(2)
 	}
@@ -68,11 +77,14 @@ func main() {
 	if c.runs < 1 {
 		exitOn(fmt.Errorf("--runs %d measures nothing; give 1 or more", c.runs))
 	}
-	if c.line != "" {
+	switch {
+	case c.line != "":
 		exitOn(c.measureBehindLine(places))
-		return
+	case c.sharing:
+		exitOn(c.measureSharing(places))
+	default:
+		exitOn(c.measure(places))
 	}
-	exitOn(c.measure(places))
 }
 
 func exitOn(err error) {

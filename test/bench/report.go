@@ -227,16 +227,16 @@ func (r *report) formatMarkdown() string {
 	for _, row := range r.rows {
 		cells := []string{row}
 		for _, s := range r.setups {
-			cells = append(cells, s.formatCell(row, s.place))
+			cells = append(cells, s.rows[row].markFaults(s.formatCell(row, s.place), s.place))
 			for _, peer := range s.peers {
 				if r.line != "" {
 					cells = append(cells, s.formatCell(row, peer.place))
 				}
+				cell := "–"
 				if ratio, ok := s.ratioToPeer(row, peer); ok {
-					cells = append(cells, ratio.String())
-				} else {
-					cells = append(cells, "–")
+					cell = ratio.String()
 				}
+				cells = append(cells, s.rows[row].markFaults(cell, peer.place))
 			}
 		}
 		line(cells)
