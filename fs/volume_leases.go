@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/session"
 	"lcfs/pkg/lcfs"
 )
@@ -17,24 +18,20 @@ type sessionEvents struct{ *Volume }
 var _ session.Events = sessionEvents{}
 
 // Granted records that the masters have granted this mount leases on directories.
-func (v sessionEvents) Granted(dirs []lcfs.Ino, write bool) {
+func (v sessionEvents) Granted(g session.Grant) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.joined {
-		v.db.Grant(dirs, write)
+		v.db.Grant(g.Dirs, g.Write, metadata.Terms{Disputed: g.Disputed, Open: g.Open})
 	} else {
-		v.alone = slices.Contains(dirs, lcfs.WholeVolume)
+		v.alone = slices.Contains(g.Dirs, lcfs.WholeVolume)
 	}
 }
 
-// Recalled begins to return leases that another mount needs. A read lease goes back as soon as the
-// kernel's cached entries have expired. A write lease goes back after changes and data are flushed,
-// too.
-//
-// The flush cannot deadlock with another mount. The masters know every file that is open without a
-// write lease, and grant no other mount a write lease on it. So the data flushed here never waits
-// for a mount that waits for this one.
-func (v sessionEvents) Recalled(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) (flush func()) {
+// Recalled begins to return leases that another mount needs. The mount keeps them for hold, as long
+// as its programs use them.
+func (v sessionEvents) Recalled(dirs []lcfs.Ino, hold time.Duration,
+	done func(dirs, open []lcfs.Ino)) (flush func()) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if !v.joined {
@@ -42,27 +39,39 @@ func (v sessionEvents) Recalled(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino
 		done(dirs, nil)
 		return nil
 	}
-	r := v.db.Recall(dirs, done)
-	if len(r.Read)+len(r.Write) == 0 {
+	kept, rest := v.db.KeepLeases(dirs, hold)
+	r := v.db.Recall(rest, done)
+	if kept == nil && len(r.Read)+len(r.Write) == 0 {
 		return nil
 	}
 	return func() {
-		time.Sleep(r.Kernel)
-		v.db.Return(r, r.Read, done)
-		if len(r.Write) == 0 {
-			return
+		v.returnLeases(r, done)
+		if kept != nil {
+			v.returnLeases(v.db.RecallWhenIdle(kept, done), done)
 		}
-		defer v.data.BeginRecall()()
-		ctx := context.Background() // the master ends the session if this takes too long
-		if err := v.db.Flush(ctx); err != nil {
-			v.cfg.Log.Error("changes are not flushed while another mount waits", "err", err)
-		}
-		v.ops.Appended()
-		if err := v.data.WriteOutIf(ctx, func(ino lcfs.Ino) bool { return v.db.Within(ino, r.Write) }); err != nil {
-			v.cfg.Log.Error("data is not flushed while another mount waits", "err", err)
-		}
-		v.db.Return(r, r.Write, done)
 	}
+}
+
+// returnLeases returns read leases as soon as the kernel's cached entries have expired. It returns
+// write leases after changes and data are flushed, too. Package sessions in the master says why the
+// flush cannot deadlock with another mount.
+func (v sessionEvents) returnLeases(r *metadata.Returning, done func(dirs, open []lcfs.Ino)) {
+	defer r.End()
+	time.Sleep(r.Kernel)
+	v.db.Return(r, r.Read, done)
+	if len(r.Write) == 0 {
+		return
+	}
+	defer v.data.BeginRecall()()
+	ctx := context.Background() // the master ends the session if this takes too long
+	if err := v.db.Flush(ctx); err != nil {
+		v.cfg.Log.Error("changes are not flushed while another mount waits", "err", err)
+	}
+	v.ops.Appended()
+	if err := v.data.WriteOutIf(ctx, func(ino lcfs.Ino) bool { return v.db.Within(ino, r.Write) }); err != nil {
+		v.cfg.Log.Error("data is not flushed while another mount waits", "err", err)
+	}
+	v.db.Return(r, r.Write, done)
 }
 
 // Slept ends the mount's read leases. The session calls it after the masters have heard nothing

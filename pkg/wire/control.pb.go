@@ -2529,9 +2529,8 @@ type Get struct {
 	// Window rows of a file from that index on, ascending, at most 4,096. With `from`, only the rows
 	// changed after this version of the inode, as far as the leader remembers.
 	WindowLists []*WindowRef `protobuf:"bytes,8,rep,name=window_lists,json=windowLists,proto3" json:"window_lists,omitempty"`
-	Alone       bool         `protobuf:"varint,9,opt,name=alone,proto3" json:"alone,omitempty"`        // answer when no other mount has a lease on their directories: a Commit follows
+	Alone       bool         `protobuf:"varint,9,opt,name=alone,proto3" json:"alone,omitempty"`        // answer in a turn, when no other mount has a lease on their directories: a Commit follows
 	Snapshot    uint64       `protobuf:"varint,10,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // rows as of this snapshot, 0: the present; chunk rows are always the present ones
-	Turn        bool         `protobuf:"varint,11,opt,name=turn,proto3" json:"turn,omitempty"`         // with `alone`: other mounts want to change `inodes`, too; answer at this mount's turn
 	// No program waits for the rows. The leader refuses the request with Kind Busy rather than end a
 	// session for it.
 	Upkeep bool `protobuf:"varint,12,opt,name=upkeep,proto3" json:"upkeep,omitempty"`
@@ -2544,8 +2543,12 @@ type Get struct {
 	Firm    *FirmTurn `protobuf:"bytes,16,opt,name=firm,proto3" json:"firm,omitempty"`               // answer in a turn on `inodes`
 	// Only the committed rows of `inodes`, `names`, `list` and `xattrs`, which may lack a mount's latest
 	// changes. The leader neither recalls nor grants a lease.
-	NoLease       bool   `protobuf:"varint,17,opt,name=no_lease,json=noLease,proto3" json:"no_lease,omitempty"`
-	Since         *Since `protobuf:"bytes,18,opt,name=since,proto3" json:"since,omitempty"` // also the directory's record, and Rows.delta; snapshots and no_lease ignore it
+	NoLease bool   `protobuf:"varint,17,opt,name=no_lease,json=noLease,proto3" json:"no_lease,omitempty"`
+	Since   *Since `protobuf:"bytes,18,opt,name=since,proto3" json:"since,omitempty"` // also the directory's record, and Rows.delta; snapshots and no_lease ignore it
+	// The mount makes a series of changes. It wants the write leases on the directories of `inodes` and
+	// `since`, also where other mounts compete or have files open, and it heeds Grant.open.
+	Series        bool   `protobuf:"varint,19,opt,name=series,proto3" json:"series,omitempty"`
+	HoldMillis    uint32 `protobuf:"varint,20,opt,name=hold_millis,json=holdMillis,proto3" json:"hold_millis,omitempty"` // the mount's hold, if the request has to wait; 0: the leader's shortest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2650,13 +2653,6 @@ func (x *Get) GetSnapshot() uint64 {
 	return 0
 }
 
-func (x *Get) GetTurn() bool {
-	if x != nil {
-		return x.Turn
-	}
-	return false
-}
-
 func (x *Get) GetUpkeep() bool {
 	if x != nil {
 		return x.Upkeep
@@ -2704,6 +2700,20 @@ func (x *Get) GetSince() *Since {
 		return x.Since
 	}
 	return nil
+}
+
+func (x *Get) GetSeries() bool {
+	if x != nil {
+		return x.Series
+	}
+	return false
+}
+
+func (x *Get) GetHoldMillis() uint32 {
+	if x != nil {
+		return x.HoldMillis
+	}
+	return 0
 }
 
 // Since asks what has changed in a directory that the mount has cached.
@@ -3610,10 +3620,8 @@ type Command struct {
 	Keep  []uint64               `protobuf:"varint,10,rep,packed,name=keep,proto3" json:"keep,omitempty"` // directories that `commit` makes and the session has a lease to write on from now on
 	// `commit` takes effect only if the command with this seq has; 0: in any case. acked stays below
 	// it. Masters ignore it before cluster version WithOverdrafts.
-	After uint64 `protobuf:"varint,15,opt,name=after,proto3" json:"after,omitempty"`
-	// More changes will follow `commit`: the mount asks to keep write leases on its directories for
-	// this time, although other mounts use them.
-	TenureMillis uint32 `protobuf:"varint,16,opt,name=tenure_millis,json=tenureMillis,proto3" json:"tenure_millis,omitempty"`
+	After  uint64 `protobuf:"varint,15,opt,name=after,proto3" json:"after,omitempty"`
+	Series bool   `protobuf:"varint,18,opt,name=series,proto3" json:"series,omitempty"` // as in Get, for the directories of `commit`
 	// The time of the oldest write in `commit`, in nanoseconds since 1970; 0: the ctimes tell it.
 	// Masters ignore it before cluster version WithTouches.
 	FirstWrite int64 `protobuf:"varint,17,opt,name=first_write,json=firstWrite,proto3" json:"first_write,omitempty"`
@@ -3699,11 +3707,11 @@ func (x *Command) GetAfter() uint64 {
 	return 0
 }
 
-func (x *Command) GetTenureMillis() uint32 {
+func (x *Command) GetSeries() bool {
 	if x != nil {
-		return x.TenureMillis
+		return x.Series
 	}
-	return 0
+	return false
 }
 
 func (x *Command) GetFirstWrite() int64 {
@@ -7494,6 +7502,8 @@ type Grant struct {
 	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	Dirs          []uint64               `protobuf:"varint,4,rep,packed,name=dirs,proto3" json:"dirs,omitempty"`
 	Write         bool                   `protobuf:"varint,5,opt,name=write,proto3" json:"write,omitempty"`
+	Disputed      bool                   `protobuf:"varint,6,opt,name=disputed,proto3" json:"disputed,omitempty"` // other mounts will probably want the leases soon
+	Open          []uint64               `protobuf:"varint,7,rep,packed,name=open,proto3" json:"open,omitempty"`  // inodes under the write leases that other mounts have open
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7549,10 +7559,25 @@ func (x *Grant) GetWrite() bool {
 	return false
 }
 
+func (x *Grant) GetDisputed() bool {
+	if x != nil {
+		return x.Disputed
+	}
+	return false
+}
+
+func (x *Grant) GetOpen() []uint64 {
+	if x != nil {
+		return x.Open
+	}
+	return nil
+}
+
 type Recall struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	Dirs          []uint64               `protobuf:"varint,4,rep,packed,name=dirs,proto3" json:"dirs,omitempty"`
+	HoldMicros    uint32                 `protobuf:"varint,5,opt,name=hold_micros,json=holdMicros,proto3" json:"hold_micros,omitempty"` // the mount may keep the leases for this time, as long as it uses them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7599,6 +7624,13 @@ func (x *Recall) GetDirs() []uint64 {
 		return x.Dirs
 	}
 	return nil
+}
+
+func (x *Recall) GetHoldMicros() uint32 {
+	if x != nil {
+		return x.HoldMicros
+	}
+	return 0
 }
 
 // open: all inodes held open; with dirs, the open inodes in those directories
@@ -15777,7 +15809,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vprobe_round\x18\x03 \x01(\rR\n" +
 	"probeRound\x12\x14\n" +
 	"\x05doubt\x18\x04 \x01(\x03R\x05doubt\x12\x16\n" +
-	"\x06scarce\x18\x05 \x01(\bR\x06scarce\"\x9f\x04\n" +
+	"\x06scarce\x18\x05 \x01(\bR\x06scarce\"\xca\x04\n" +
 	"\x03Get\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12#\n" +
 	"\x05names\x18\x02 \x03(\v2\r.lcfs.v1.NameR\x05names\x12!\n" +
@@ -15789,15 +15821,17 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\fwindow_lists\x18\b \x03(\v2\x12.lcfs.v1.WindowRefR\vwindowLists\x12\x14\n" +
 	"\x05alone\x18\t \x01(\bR\x05alone\x12\x1a\n" +
 	"\bsnapshot\x18\n" +
-	" \x01(\x04R\bsnapshot\x12\x12\n" +
-	"\x04turn\x18\v \x01(\bR\x04turn\x12\x16\n" +
+	" \x01(\x04R\bsnapshot\x12\x16\n" +
 	"\x06upkeep\x18\f \x01(\bR\x06upkeep\x12\x17\n" +
 	"\aif_free\x18\r \x01(\bR\x06ifFree\x12\x16\n" +
 	"\x06unused\x18\x0e \x03(\x04R\x06unused\x12\x18\n" +
 	"\aupgrade\x18\x0f \x03(\x04R\aupgrade\x12%\n" +
 	"\x04firm\x18\x10 \x01(\v2\x11.lcfs.v1.FirmTurnR\x04firm\x12\x19\n" +
 	"\bno_lease\x18\x11 \x01(\bR\anoLease\x12$\n" +
-	"\x05since\x18\x12 \x01(\v2\x0e.lcfs.v1.SinceR\x05since\"_\n" +
+	"\x05since\x18\x12 \x01(\v2\x0e.lcfs.v1.SinceR\x05since\x12\x16\n" +
+	"\x06series\x18\x13 \x01(\bR\x06series\x12\x1f\n" +
+	"\vhold_millis\x18\x14 \x01(\rR\n" +
+	"holdMillisJ\x04\b\v\x10\f\"_\n" +
 	"\x05Since\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\x04R\x03dir\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
@@ -15871,15 +15905,15 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"capability\x12\x1f\n" +
 	"\vreceipt_key\x18\x05 \x01(\fR\n" +
 	"receiptKey\x12\x14\n" +
-	"\x05shard\x18\x06 \x01(\rR\x05shard\"\xdb\x05\n" +
+	"\x05shard\x18\x06 \x01(\rR\x05shard\"\xd4\x05\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05acked\x18\x02 \x01(\x04R\x05acked\x12\x12\n" +
 	"\x04held\x18\x03 \x03(\x04R\x04held\x12\x12\n" +
 	"\x04keep\x18\n" +
 	" \x03(\x04R\x04keep\x12\x14\n" +
-	"\x05after\x18\x0f \x01(\x04R\x05after\x12#\n" +
-	"\rtenure_millis\x18\x10 \x01(\rR\ftenureMillis\x12\x1f\n" +
+	"\x05after\x18\x0f \x01(\x04R\x05after\x12\x16\n" +
+	"\x06series\x18\x12 \x01(\bR\x06series\x12\x1f\n" +
 	"\vfirst_write\x18\x11 \x01(\x03R\n" +
 	"firstWrite\x12\x18\n" +
 	"\x06commit\x18\x04 \x01(\fH\x00R\x06commit\x123\n" +
@@ -15897,7 +15931,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"setProject\x12?\n" +
 	"\x0edelete_project\x18\r \x01(\v2\x16.lcfs.v1.DeleteProjectH\x00R\rdeleteProject\x129\n" +
 	"\freserve_room\x18\x0e \x01(\v2\x14.lcfs.v1.ReserveRoomH\x00R\vreserveRoomB\x06\n" +
-	"\x04body\"\xaf\x01\n" +
+	"\x04bodyJ\x04\b\x10\x10\x11\"\xaf\x01\n" +
 	"\tOpenChunk\x12\f\n" +
 	"\x01d\x18\x01 \x01(\rR\x01d\x12\f\n" +
 	"\x01e\x18\x02 \x01(\rR\x01e\x12\x14\n" +
@@ -16154,14 +16188,18 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06ticket\x18\x03 \x01(\fR\x06ticket\x12\x16\n" +
 	"\x06secret\x18\x04 \x01(\fR\x06secret\x12\x18\n" +
 	"\asuspect\x18\x05 \x01(\bR\asuspect\x12\x12\n" +
-	"\x04zone\x18\x06 \x01(\tR\x04zone\"I\n" +
+	"\x04zone\x18\x06 \x01(\tR\x04zone\"y\n" +
 	"\x05Grant\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04dirs\x18\x04 \x03(\x04R\x04dirs\x12\x14\n" +
-	"\x05write\x18\x05 \x01(\bR\x05write\"4\n" +
+	"\x05write\x18\x05 \x01(\bR\x05write\x12\x1a\n" +
+	"\bdisputed\x18\x06 \x01(\bR\bdisputed\x12\x12\n" +
+	"\x04open\x18\a \x03(\x04R\x04open\"U\n" +
 	"\x06Recall\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
-	"\x04dirs\x18\x04 \x03(\x04R\x04dirs\"J\n" +
+	"\x04dirs\x18\x04 \x03(\x04R\x04dirs\x12\x1f\n" +
+	"\vhold_micros\x18\x05 \x01(\rR\n" +
+	"holdMicros\"J\n" +
 	"\bReturned\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04open\x18\x03 \x03(\x04R\x04open\x12\x12\n" +

@@ -38,6 +38,8 @@ type cache struct {
 	era       uint64 // see evictIdleNodes
 	// reads in flight that began in this era (index era%2) and in the previous era
 	reads        [2]int
+	queuedReads  int // the reads in flight that wait for other mounts; see timeUntilIdle
+	series       series
 	contradicted bool         // a contradiction has ended the session; see refuseContradiction
 	weighed      int          // the bytes of all rows after the last evictToMemoryLimit
 	newBytes     atomic.Int64 // an estimate of the rows that have come since then
@@ -51,7 +53,7 @@ func newCache(cfg Config, saw func(int64), restart func(error)) *cache {
 		savedWindows: map[lcfs.Ino]*knownWindows{},
 		savedNames:   map[lcfs.Ino]*earlierNames{},
 		leases: leases{held: map[lcfs.Ino]*lease{}, returning: map[lcfs.Ino]*Returning{},
-			former: map[lcfs.Ino]*formerLease{}, logIndex: cfg.LogIndex}}
+			former: map[lcfs.Ino]*formerLease{}, elsewhere: map[lcfs.Ino]openElsewhere{}, logIndex: cfg.LogIndex}}
 }
 
 // Node is a cached inode. It is guarded by DB.mu: use it only inside the Tx that returned it.

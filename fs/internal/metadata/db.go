@@ -94,13 +94,13 @@ type DB struct {
 
 	kernelHolds *shares.Pool
 
-	*cache   // cache.mu also guards the fields below
-	journal  *journal
-	fetch    *fetcher
-	promises promises
-	tenures  tenures
-	inos     inoRange
-	began    atomic.Uint64 // moment of the last Reset
+	*cache     // cache.mu also guards the fields below
+	journal    *journal
+	fetch      *fetcher
+	promises   promises
+	losingName map[lcfs.Ino]int // see KeepBytesForOthers
+	inos       inoRange
+	began      atomic.Uint64 // moment of the last Reset
 }
 
 // inoRange holds the unused inode numbers from next to end. count is the size of the whole range.
@@ -132,7 +132,7 @@ func New(cfg Config, m Master) *DB {
 		spares: spareLeases{wake: make(chan struct{}, 1)}}
 	return &DB{master: m, readOnly: cfg.ReadOnly, fault: cfg.Fault, sessionEnded: make(chan struct{}, 1), cache: c,
 		journal: j, fetch: f, rooms: cfg.Rooms, countGrants: cfg.Grants, kernelHolds: shares.NewPool(MaxKernelHolds),
-		keyringRefused: cfg.KeyringRefused}
+		keyringRefused: cfg.KeyringRefused, losingName: map[lcfs.Ino]int{}}
 }
 
 // Run sends batches that are old enough, rechecks open inodes after a session has ended, and
@@ -263,6 +263,7 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	defer v.mu.Unlock()
 	defer tx.projects.claim.End()
 	defer v.releaseTurn(&tx.contest)
+	defer tx.endLosingNames()
 	v.evictToMemoryLimit()
 	if tx.begin == 0 {
 		// a change may be built from old rows, because it names their versions
@@ -307,7 +308,7 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 			// the cached rows may be old: check on current rows that there is nothing to change
 			tx.begin, tx.strict = v.advanceClock(), true
 		case tx.journaled:
-			v.tenures.journaled++
+			tx.noteChange()
 			v.journal.recordChange()
 			v.journal.scheduleNextBatch()
 			return nil
@@ -326,11 +327,21 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	return err
 }
 
+// noteChange counts the change that a Tx has made for a program.
+func (tx *Tx) noteChange() {
+	if !tx.bytes {
+		tx.v.series.noteChange(time.Now())
+	}
+}
+
 // commitAlone sends the change of a Tx that bypasses the journal, and returns the masters' answer.
 // mu is held, but not while waiting.
 func (v *DB) commitAlone(ctx context.Context, tx *Tx) error {
-	tx.b.tenure = v.tenures.countChange(tx.b, v.fetch.roundTrip())
+	began := time.Now()
 	err := v.journal.sendAlone(ctx, tx.b)
+	if v.series.noteWait(began); err == nil && ctx.Value(upkeepKey{}) == nil {
+		tx.noteChange()
+	}
 	if err != nil && tx.held != 0 {
 		v.closeHandle(tx.held)
 	}

@@ -41,9 +41,22 @@
 // The mount trusts a record that it read after a certain moment: the grant of the lease, or in
 // through mode the start of the operation. cache.clock counts moments. An answer also says which
 // grants preceded it, so the mount trusts rows that come with their lease (lease.vouchesFor). A
-// recalled lease ends at once (Recall): the journal sends the changes made under it, and operations
+// recalled lease ends after its hold (Recall): the journal sends the changes made under it, and operations
 // that need these inodes wait. The mount returns the lease (Return) when the changes are applied,
 // file data is flushed and the kernel's cache has expired.
+//
+// # Shared directories
+//
+// The write lease rotates among the mounts that make a series of changes in one directory (package
+// sessions in the master). A mount in a series asks for it with its first request after the last
+// hold, and after a refusal (leases_hold.go). It keeps a recalled lease until the hold is over, no
+// operation uses the lease, or programs have written 1 MiB. Then operations in the directory wait
+// for the return. A kept lease counts as returning in a hello. A far mount asks for a hold of eight
+// round trips, up to 1 s. Its first turn may last 250 ms longer, and each further one twice as
+// long as the one before. A second turn, or one on more than 16 files, covers whole directories.
+//
+// Other mounts may have files open under such a lease. Before one of these files loses its last
+// name, the mount commits its bytes (leases_open.go).
 //
 // # Catching up
 //
@@ -197,11 +210,4 @@
 // Run has a goroutine for each of these: sending batches that have waited long enough, rechecking
 // open inodes after a session has ended, prefetching inodes, prefetching trees, and returning
 // unused leases. Each request for a tree or for write leases has one, too.
-//
-// # The times of turns
-//
-// A call that loses against another mount queues for a turn: at once if a round trip takes 5 ms or
-// more, and otherwise after 0.1 to 1 s. The turn lasts at most 250 ms and six round trips; a call
-// that needed longer gets twice the time, up to 5 s. A second turn, or one on more than 16 files,
-// covers their whole directories. A tenure lasts eight round trips, from 20 ms to 1 s.
 package metadata

@@ -48,6 +48,10 @@ func (f *fetcher) getRows(ctx context.Context, g *wire.Get) (*wire.Rows, uint64,
 	at := f.cache.advanceClock()
 	f.cache.mu.Unlock()
 	g.Upkeep = ctx.Value(upkeepKey{}) != nil
+	g.HoldMillis = uint32(f.holdLength().Milliseconds())
+	if g.Series || g.Firm != nil {
+		defer f.cache.countQueuedRead()()
+	}
 	rows, err := f.master.Get(ctx, g)
 	f.cache.newBytes.Add(int64(answerBytes(g, rows)))
 	return rows, at, err

@@ -14,18 +14,20 @@ const maxChangedNames = 1 << 14
 
 // catchUp is the part of a request that asks for the changes in a cached directory.
 type catchUp struct {
-	dir    lcfs.Ino
-	fid    lcfs.FID
-	keys   rowKeys
-	since  *wire.Since
-	former *formerLease // nil: the request asks only for names
-	names  *nameChanges // of the answer; nil if they are damaged
+	dir      lcfs.Ino
+	fid      lcfs.FID
+	keys     rowKeys
+	since    *wire.Since
+	former   *formerLease // nil: the request asks only for names
+	isSeries bool         // the request asks for the write lease
+	names    *nameChanges // of the answer; nil if they are damaged
 }
 
 // newCatchUp returns the catchUp for a request about an inode that the lease on dir covers. It
 // returns nil if the cache has nothing that could be out of date. mu is held.
 func (c *cache) newCatchUp(dir lcfs.Ino) *catchUp {
-	u := &catchUp{dir: dir, since: &wire.Since{Dir: uint64(dir)}, former: c.leases.former[dir]}
+	u := &catchUp{dir: dir, since: &wire.Since{Dir: uint64(dir)}, former: c.leases.former[dir],
+		isSeries: c.continuesSeries(dir) && c.leases.returning[dir] == nil}
 	if u.former != nil {
 		u.since.Index = u.former.index
 	}
@@ -34,6 +36,9 @@ func (c *cache) newCatchUp(dir lcfs.Ino) *catchUp {
 		if keys, err := c.rowKeysOf(&n.Rec); err == nil {
 			// many changes cost more than the few names that they would save
 			limit := min(max(maxAhead, len(names.names)), maxChangedNames)
+			if u.isSeries {
+				limit = maxChangedNames
+			}
 			u.fid, u.keys, u.since.Version, u.since.Limit = n.Rec.FID, keys, names.version, uint32(limit)
 		}
 	}
@@ -52,7 +57,7 @@ func (f *fetcher) getAndCatchUp(ctx context.Context, g *wire.Get, u *catchUp) (*
 	if u == nil {
 		return f.getRows(ctx, g)
 	}
-	g.Since = u.since
+	g.Since, g.Series = u.since, u.isSeries && ctx.Value(upkeepKey{}) == nil
 	rows, at, err := f.getRows(ctx, g)
 	if delta := rows.GetDelta(); delta != nil && u.bringsNames() {
 		u.names = decryptNameChanges(u.keys, u.dir, u.fid, delta.Removed, delta.Added)

@@ -176,6 +176,9 @@ func (ls *leases) inheritFromRecords(at uint64) {
 		ino := lcfs.Ino(r.Word(0))
 		ls.records[ino] = r
 		ls.held[ino] = inheritedLease(ino, r.Word(1) != 0, at)
+		if r.Word(2) != 0 {
+			ls.elsewhere[ino] = openElsewhere{isUnknown: true}
+		}
 	}
 	if whole := ls.held[lcfs.WholeVolume]; whole != nil { // the others have ended with its grant
 		ls.held = map[lcfs.Ino]*lease{lcfs.WholeVolume: whole}

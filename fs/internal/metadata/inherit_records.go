@@ -180,21 +180,24 @@ func (b *batch) dropChangeRecords() {
 }
 
 // updateHandoverRecord updates the record of the lease on a directory. A lease has a record until
-// the mount returns it. The words are the directory, and whether the lease is a write lease.
+// the mount returns it. The words are the directory, whether the lease is a write lease, and
+// whether other mounts have files open under it.
 func (ls *leases) updateHandoverRecord(ino lcfs.Ino) {
 	if ls.shared == nil {
 		return
 	}
 	l, back, r := ls.held[ino], ls.returning[ino], ls.records[ino]
 	write := handover.Flag(l != nil && l.write || back != nil && back.hasWriteLease(ino))
+	_, isShared := ls.elsewhere[ino]
 	switch {
 	case l == nil && back == nil:
 		r.Drop()
 		delete(ls.records, ino)
 	case r.Exists():
+		r.Set(2, handover.Flag(isShared))
 		r.Set(1, write)
 	default:
-		ls.records[ino] = ls.shared.Put(handover.Lease, nil, uint64(ino), write)
+		ls.records[ino] = ls.shared.Put(handover.Lease, nil, uint64(ino), write, handover.Flag(isShared))
 	}
 }
 

@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"bytes"
-	"time"
 
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
@@ -60,7 +59,6 @@ type batch struct {
 	answered func(error)
 	err      error // valid after done
 	alone    bool
-	tenure   time.Duration // to ask for; see tenures
 	// lost is set once the batch has been added to journal.lost.
 	lost bool
 	// leased says that nothing of the batch took effect, because another mount had a lease or a
@@ -170,7 +168,7 @@ func (b *batch) maxCommandBytes() int {
 // touches. It is called once, when the command's sequence number is known. mu is held.
 func (b *batch) buildCommit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Command {
 	c := &meta.Commit{Chunks: b.chunks, Inodes: make([]meta.Inode, 0, len(b.touched))}
-	cmd := &wire.Command{TenureMillis: uint32(b.tenure.Milliseconds())}
+	cmd := &wire.Command{Series: b.alone && known.series.isOn()}
 	skipped := b.shortLivedInodes(known)
 	buf := make([]byte, 0, 256)
 	for _, n := range b.touched {

@@ -12,7 +12,8 @@ import (
 )
 
 // How long the kernel may cache metadata. Under a lease on a directory it may do so only if the
-// lease is older than quietDir, or if no lease was recalled for quietAll.
+// lease is older than quietDir, or if it came without a dispute and no lease was recalled for
+// quietAll.
 const (
 	volumeTrust = time.Second            // under the lease on the whole volume
 	dirTrust    = 100 * time.Millisecond // under a lease on a directory
@@ -31,6 +32,13 @@ type lease struct {
 	trusted grantPoint // records read earlier are not trusted; see extendTrust
 	began   time.Time  // time of the grant; a directory that this mount created inherits it
 	kernel  time.Time  // when the kernel's cache will have expired
+
+	disputed     bool // other mounts will probably want it soon
+	kept         bool // it is recalled; see KeepLeases
+	changed      bool // programs have changed an inode that it covers
+	written      int  // bytes of programs; see BeginWrite
+	lastUse      time.Time
+	writableFrom int64 // the masters' time at which it became a write lease; 0: long ago
 }
 
 // leases holds the leases of this mount, and the recalled leases that it has yet to return. Guarded
@@ -41,7 +49,8 @@ type leases struct {
 	// leases that have ended here and that the masters still count as held
 	returning map[lcfs.Ino]*Returning
 	former    map[lcfs.Ino]*formerLease
-	logIndex  func() uint64 // see Config.LogIndex
+	elsewhere map[lcfs.Ino]openElsewhere // of the write leases, held or returning
+	logIndex  func() uint64              // see Config.LogIndex
 
 	shared  *handover.Memory
 	records map[lcfs.Ino]handover.Record // see updateHandoverRecord
@@ -53,6 +62,14 @@ type leases struct {
 type Returning struct {
 	Read, Write map[lcfs.Ino]struct{}
 	Kernel      time.Duration
+
+	returned chan struct{} // see End
+}
+
+// Terms holds the part of a grant that concerns other mounts.
+type Terms struct {
+	Disputed bool       // other mounts will probably want the leases soon
+	Open     []lcfs.Ino // inodes under write leases that other mounts have open
 }
 
 // leaseCovering returns the lease that covers n, nil if there is none.
@@ -65,7 +82,7 @@ func (ls *leases) leaseCovering(n *Node) *lease {
 
 // newLease returns a lease that the mount has got just now.
 func newLease(write bool, granted grantPoint) *lease {
-	return &lease{write: write, granted: granted, trusted: granted, began: time.Now()}
+	return &lease{write: write, granted: granted, trusted: granted, began: time.Now(), lastUse: time.Now()}
 }
 
 // vouchesFor reports whether the record of n, which l covers, is current.
@@ -88,34 +105,40 @@ func (ls *leases) grantKernelCacheTime(n *Node) time.Duration {
 	if l == nil {
 		return 0
 	}
-	l.used = true
+	l.used, l.lastUse = true, now
 	switch {
 	case l == ls.held[lcfs.WholeVolume]:
 		l.kernel = now.Add(volumeTrust + 2*dirTrust)
 		return volumeTrust
-	case now.Sub(l.began) < quietDir && now.Sub(ls.wanted) < quietAll:
+	case l.kept, now.Sub(l.began) < quietDir && (l.disputed || now.Sub(ls.wanted) < quietAll):
 		return 0
 	}
 	l.kernel = now.Add(2 * dirTrust)
 	return dirTrust
 }
 
-// grant records leases that were granted at moment at.
-func (ls *leases) grant(dirs []lcfs.Ino, write bool, at, number uint64) {
+// grant records leases that were granted at a point.
+func (ls *leases) grant(dirs []lcfs.Ino, write bool, terms Terms, at grantPoint) {
 	if slices.Contains(dirs, lcfs.WholeVolume) { // the masters have dropped the other leases
 		clear(ls.held)
 		clear(ls.returning)
 		clear(ls.former)
+		clear(ls.elsewhere)
 		defer ls.dropEndedRecords() // only once the new lease has its record
 	}
-	now := time.Now()
+	now, open := time.Now(), slices.Sorted(slices.Values(terms.Open))
 	for _, ino := range dirs {
 		l := ls.held[ino]
 		if l == nil {
-			l = newLease(write, grantPoint{at, number})
+			l = newLease(write, at)
 			ls.held[ino] = l
 		}
-		l.write = write
+		if l.write, l.disputed = write, terms.Disputed; l.disputed {
+			l.began, l.lastUse = now, now
+		}
+		if write && len(open) > 0 {
+			ls.elsewhere[ino] = openElsewhere{inodes: open}
+		}
 		ls.updateHandoverRecord(ino)
 		if ino == lcfs.WholeVolume { // the kernel may still cache inodes from the other leases
 			l.kernel = now.Add(2 * dirTrust)
@@ -143,12 +166,13 @@ func (ls *leases) endAll() {
 	clear(ls.held)
 	clear(ls.returning)
 	clear(ls.former)
+	clear(ls.elsewhere)
 	ls.dropEndedRecords()
 }
 
 // recall ends leases. The leases in free can be returned at once.
 func (ls *leases) recall(dirs []lcfs.Ino) (r *Returning, free map[lcfs.Ino]struct{}) {
-	r = &Returning{Read: map[lcfs.Ino]struct{}{}, Write: map[lcfs.Ino]struct{}{}}
+	r = &Returning{Read: map[lcfs.Ino]struct{}{}, Write: map[lcfs.Ino]struct{}{}, returned: make(chan struct{})}
 	free = map[lcfs.Ino]struct{}{}
 	for _, ino := range dirs {
 		if _, again := ls.returning[ino]; again {
@@ -181,6 +205,15 @@ func (ls *leases) recall(dirs []lcfs.Ino) (r *Returning, free map[lcfs.Ino]struc
 	return r, free
 }
 
+// excludedOtherMountsAt reports whether no other mount can have read n since a time of the masters.
+func (ls *leases) excludedOtherMountsAt(n *Node, at int64) bool {
+	l := ls.leaseCovering(n)
+	if former := ls.former[n.Rec.Home()]; l == nil && former != nil {
+		l = former.lease
+	}
+	return ls.excludesOtherMounts(n) && (l == nil || l.writableFrom <= at)
+}
+
 // excludesOtherMounts reports whether this mount holds a write lease on n or has yet to return one.
 // Until the return, no other mount can read n.
 func (ls *leases) excludesOtherMounts(n *Node) bool {
@@ -209,7 +242,9 @@ func (ls *leases) list() (read, write, returning []lcfs.Ino) {
 		returning = append(returning, ino)
 	}
 	for ino, l := range ls.held {
-		note(ino, l.write)
+		if note(ino, l.write); l.kept {
+			returning = append(returning, ino)
+		}
 	}
 	return read, write, returning
 }
@@ -231,13 +266,15 @@ func (v *DB) Alone() bool {
 }
 
 // Grant records new leases on directories.
-func (v *DB) Grant(dirs []lcfs.Ino, write bool) {
+func (v *DB) Grant(dirs []lcfs.Ino, write bool, terms Terms) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if write {
-		v.tenures.noteWriteLeases(dirs)
+	v.leases.grant(dirs, write, terms, grantPoint{v.advanceClock(), v.countGrants()})
+	for _, dir := range dirs {
+		if write && dir != lcfs.WholeVolume {
+			v.leases.held[dir].writableFrom = v.Now()
+		}
 	}
-	v.leases.grant(dirs, write, v.advanceClock(), v.countGrants())
 	if !write && v.fetch.isFar() {
 		for _, dir := range dirs {
 			l := v.leases.held[dir]
@@ -252,6 +289,10 @@ func (v *DB) Grant(dirs []lcfs.Ino, write bool) {
 func (v *DB) Recall(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) *Returning {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	return v.recall(dirs, done)
+}
+
+func (v *DB) recall(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) *Returning {
 	for _, dir := range dirs {
 		if l := v.leases.held[dir]; l != nil && l.spare {
 			v.fetch.forgetListing(dir)
@@ -308,12 +349,16 @@ func (v *DB) Return(r *Returning, dirs map[lcfs.Ino]struct{}, done func(dirs, op
 			continue
 		}
 		delete(v.leases.returning, ino)
+		delete(v.leases.elsewhere, ino)
 		v.leases.updateHandoverRecord(ino)
 	}
 	if len(dirs) > 0 {
 		done(inodeList(dirs), v.opens.coveredByLeases(dirs))
 	}
 }
+
+// End lets the operations go on that have waited for the return of the write leases.
+func (r *Returning) End() { close(r.returned) }
 
 // EndReadLeases ends all read leases, including recalled ones. The masters have revoked them while
 // this mount was asleep.

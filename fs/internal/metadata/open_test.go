@@ -31,7 +31,7 @@ func TestCloseUnderLease(t *testing.T) {
 			tx.NewRoot(meta.Inode{Mode: meta.TypeDir})
 			return nil
 		})
-		v.Grant([]lcfs.Ino{lcfs.WholeVolume}, true)
+		v.Grant([]lcfs.Ino{lcfs.WholeVolume}, true, Terms{})
 		var file *Node
 		if err := errors.Join(err, v.Change(t.Context(), func(tx *Tx) error {
 			dir, err := tx.Dir(lcfs.RootIno)

@@ -38,7 +38,9 @@ type Tx struct {
 	projects   projectWork
 	contest    contest
 
-	heldForKernel lcfs.Ino // the inode to which this run has given a kernelHold, or 0
+	hasAwaitedReturn bool       // see awaitReturn
+	losingName       []lcfs.Ino // see KeepBytesForOthers
+	heldForKernel    lcfs.Ino   // the inode to which this run has given a kernelHold, or 0
 }
 
 func (tx *Tx) beginAttempt() {
@@ -105,6 +107,9 @@ func (tx *Tx) Owns(n *Node) bool { return tx.v.leases.hasWriteLease(n) }
 // Hidden reports whether no other mount can read n yet.
 func (tx *Tx) Hidden(n *Node) bool { return tx.v.leases.excludesOtherMounts(n) }
 
+// HiddenSince is like Hidden, and also requires that since a time of the masters.
+func (tx *Tx) HiddenSince(n *Node, at int64) bool { return tx.v.leases.excludedOtherMountsAt(n, at) }
+
 // noteKernelTrust notes how long the kernel may cache n.
 func (tx *Tx) noteKernelTrust(n *Node) {
 	if d := tx.v.leases.grantKernelCacheTime(n); tx.used == 0 || d < tx.kernel {
@@ -126,6 +131,11 @@ func (tx *Tx) KernelTrust() time.Duration {
 // inode without a name and without a handle does not exist: the masters may free it at any moment.
 func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 	n := tx.v.nodes[ino]
+	if n != nil && !n.gone {
+		if err := tx.awaitReturn(n.Rec.Home()); err != nil {
+			return nil, err
+		}
+	}
 	if ch := tx.v.changeToAwait(n); ch != nil && !tx.loadsCargo {
 		return nil, tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, ch) })
 	}
@@ -216,6 +226,9 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 	if p := v.promises.findByName(tx, parent, name); p != nil {
 		return nil, nil, p.restartTxWhenOver(tx)
 	}
+	if err := tx.awaitReturn(parent); err != nil {
+		return nil, nil, err
+	}
 	v.fetch.enterDir(parent, false)
 	ask := func(ctx context.Context) error { return v.fetch.fetchNames(ctx, parent, name) }
 	if d := v.nodes[parent]; d != nil && !d.gone && v.changeToAwait(d) == nil && (d.loose || !tx.isCurrent(d)) {
@@ -233,6 +246,11 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 		return dir, nil, nil
 	}
 	if c := v.nodes[e.Ino]; c == nil || v.changeToAwait(c) == nil && (c.gone || !tx.isCurrent(c)) {
+		if c != nil && !c.gone {
+			if err := tx.awaitReturn(c.Rec.Home()); err != nil {
+				return nil, nil, err
+			}
+		}
 		if o := &dir.inOrder; o.coming != nil && e.Ino <= o.last {
 			come := o.coming
 			return nil, nil, tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, come) })

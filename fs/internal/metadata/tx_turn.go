@@ -10,29 +10,18 @@ import (
 )
 
 const (
-	// A mount with at least this round trip loses nearly every race, and asks for firm turns at
-	// once.
-	farRoundTrip = 5 * time.Millisecond
-	// A nearer mount first loses patientLosses times, within these limits of time. Each change of
-	// hands costs as much as one loss, so mounts get more done in streaks than in alternation.
-	patientLosses            = 16
-	minPatience, maxPatience = 100 * time.Millisecond, time.Second
-
-	// The first firm turn of a Tx may last turnSlack and turnRoundTrips.
-	turnSlack      = 250 * time.Millisecond
-	turnRoundTrips = 6
-	maxDoublings   = 5 // of that length; the leader allows no more
+	// The first turn of a Tx may last turnSlack longer than a hold, and each further one twice as
+	// long as the one before. The leader limits them.
+	turnSlack = 250 * time.Millisecond
 
 	unwatchedFetches = 2 // a Tx watches its inodes only after this many fetches; most need fewer
 )
 
 // contest records how a Tx has fared against the changes of other mounts.
 type contest struct {
-	conflicts int       // commits that were refused for old rows
-	losses    int       // refusals of all kinds, and outdated fetches
-	since     time.Time // of the first loss
-	firmTurns int       // number of firm turns so far
-	turn      uint64    // the number of the firm turn that the Tx may still hold, or 0
+	conflicts int           // commits that were refused for old rows
+	length    time.Duration // of the last turn; 0: there was none
+	turn      uint64        // the number of the turn that the Tx may still hold, or 0
 
 	fetches  int
 	watched  map[lcfs.Ino]uint64 // Node.kept of the inodes that the Tx has used without a lease
@@ -49,11 +38,11 @@ func (v *DB) prepareRetry(ctx context.Context, tx *Tx) (err error) {
 		tx.chunksDone = true // chunk lengths take effect despite the conflict
 		c.conflicts++
 	}
-	g := &wire.Get{Alone: true, Turn: c.conflicts > 1, Firm: v.nextFirmTurn(c)}
-	if !tx.b.leased && !g.Turn && g.Firm == nil {
+	if !tx.b.leased && c.conflicts == 1 { // the cache may just have been old
 		return nil
 	}
-	g.Inodes = tx.b.listInodesToAwait()
+	isSeries := v.series.isOn() && ctx.Value(upkeepKey{}) == nil
+	g := &wire.Get{Inodes: tx.b.listInodesToAwait(), Alone: true, Firm: v.nextFirmTurn(c), Series: isSeries}
 	tx.unleased = false // the answer may bring write leases
 	tx.begin, err = v.refetchInTurn(ctx, g)
 	return err
@@ -79,14 +68,13 @@ func (b *batch) listInodesToAwait() (inos []uint64) {
 func (v *DB) fetchMissing(ctx context.Context, tx *Tx) error {
 	c := &tx.contest
 	if len(c.outdated) > 1 {
-		if firm := v.nextFirmTurn(c); firm != nil {
-			g := &wire.Get{Inodes: c.outdated, Alone: tx.writes, Firm: firm}
-			c.stopWatching()
-			_, err := v.refetchInTurn(ctx, g)
-			return err
-		}
+		g := &wire.Get{Inodes: c.outdated, Alone: tx.writes, Firm: v.nextFirmTurn(c)}
+		c.stopWatching()
+		_, err := v.refetchInTurn(ctx, g)
+		return err
 	}
 	c.fetches++
+	defer v.series.noteWait(time.Now())
 	return v.readUnlocked(func() error { return tx.miss(ctx) })
 }
 
@@ -103,35 +91,21 @@ func (c *contest) watchInode(n *Node) {
 
 func (c *contest) stopWatching() { c.fetches, c.watched, c.outdated = 0, nil, nil }
 
-// nextFirmTurn returns the firm turn to ask for after a loss, or nil if it is too early for one. A
-// Tx that has lost despite a firm turn needed more time or other inodes, and asks for both.
+// nextFirmTurn returns the turn to ask for after a loss. A Tx that has lost despite a turn needed
+// more time or other inodes, and asks for both.
 func (v *DB) nextFirmTurn(c *contest) *wire.FirmTurn {
-	if c.losses++; c.losses == 1 {
-		c.since = time.Now()
-	}
-	roundTrip := v.fetch.roundTrip()
-	if roundTrip < farRoundTrip && c.isPatient() {
-		return nil
-	}
 	v.releaseTurn(c)
-	length := firstTurnLength(roundTrip) << min(c.firmTurns, maxDoublings)
-	c.turn = v.advanceClock()
-	c.firmTurns++
-	return &wire.FirmTurn{Number: c.turn, Millis: uint32(length.Milliseconds()), Wide: c.firmTurns > 1}
+	hasLostInTurn := c.length > 0
+	c.turn, c.length = v.advanceClock(), min(max(v.firstTurnLength(), 2*c.length), time.Minute)
+	return &wire.FirmTurn{Number: c.turn, Millis: uint32(c.length.Milliseconds()), Wide: hasLostInTurn}
 }
 
-func firstTurnLength(roundTrip time.Duration) time.Duration {
-	return turnSlack + turnRoundTrips*roundTrip
-}
-
-func (c *contest) isPatient() bool {
-	losing := time.Since(c.since)
-	return losing < minPatience || losing < maxPatience && c.losses < patientLosses
-}
+func (v *DB) firstTurnLength() time.Duration { return turnSlack + v.fetch.holdLength() }
 
 // refetchInTurn fetches inodes with a request that waits for leases or a turn. It returns the
 // moment just before the request. mu is held, but not while waiting.
 func (v *DB) refetchInTurn(ctx context.Context, g *wire.Get) (at uint64, err error) {
+	defer v.series.noteWait(time.Now())
 	err = v.readUnlocked(func() (err error) {
 		var rows *wire.Rows
 		if rows, at, err = v.fetch.getRows(ctx, g); err != nil {
@@ -166,7 +140,7 @@ func (t Turn) HasExpired() bool { return !time.Now().Before(t.until) }
 func (v *DB) TakeTurn(ctx context.Context, inos ...lcfs.Ino) (Turn, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	number, length := v.advanceClock(), firstTurnLength(v.fetch.roundTrip())
+	number, length := v.advanceClock(), v.firstTurnLength()
 	g := &wire.Get{Alone: true, Firm: &wire.FirmTurn{Number: number, Millis: uint32(length.Milliseconds()), Wide: true}}
 	for _, ino := range inos {
 		g.Inodes = append(g.Inodes, uint64(ino))

@@ -5,9 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"lcfs/pkg/lcfs"
-	"lcfs/pkg/meta"
 )
 
 type turnRecorder struct {
@@ -17,50 +14,46 @@ type turnRecorder struct {
 
 func (m *turnRecorder) ReleaseTurn(number uint64) { m.released = append(m.released, number) }
 
-// TestPatience has an operation of a near mount lose again and again.
-func TestPatience(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := &turnRecorder{}
-		v := &DB{master: m, cache: &cache{}, fetch: &fetcher{roundTrip: func() time.Duration { return 0 }}}
-		var c contest
-		if v.nextFirmTurn(&c) != nil {
-			t.Error("the first loss asks for a firm turn")
-		}
-		time.Sleep(maxPatience)
-		first, second := v.nextFirmTurn(&c), v.nextFirmTurn(&c)
-		if first == nil || first.Wide || !second.Wide || second.Millis != 2*first.Millis ||
-			!slices.Equal(m.released, []uint64{first.Number}) {
-			t.Errorf("asks for %v and %v, and releases %v", first, second, m.released)
-		}
-	})
+// TestTurnsGrow has an operation lose again and again.
+func TestTurnsGrow(t *testing.T) {
+	m := &turnRecorder{}
+	v := &DB{master: m, cache: &cache{}, fetch: &fetcher{roundTrip: func() time.Duration { return 0 }}}
+	var c contest
+	first, second := v.nextFirmTurn(&c), v.nextFirmTurn(&c)
+	if first.Wide || !second.Wide || second.Millis != 2*first.Millis {
+		t.Errorf("asks for %v and %v", first, second)
+	}
+	if !slices.Equal(m.released, []uint64{first.Number}) {
+		t.Errorf("releases %v", m.released)
+	}
 }
 
-// TestAskingForTenures counts the requests for a tenure among 100 changes of a directory.
-func TestAskingForTenures(t *testing.T) {
+func TestSeries(t *testing.T) {
 	for name, c := range map[string]struct {
-		roundTrip          time.Duration
-		foreign, journaled uint64 // changes in between
-		want               int
+		changes    int
+		rest, wait time.Duration // after each change
+		bytes      int
+		isOnAtLast bool
 	}{
-		"near":          {0, 1, worthwhile, 0},
-		"only writer":   {time.Minute, 0, worthwhile, 0},
-		"used":          {time.Minute, 1, worthwhile, 98},
-		"unused":        {time.Minute, 1, 0, 6},
-		"never granted": {time.Minute, 1, 0, 98},
+		"few changes":        {changes: seriesLength - 1},
+		"many changes":       {changes: seriesLength, bytes: 4000, isOnAtLast: true},
+		"a person":           {changes: 100, rest: seriesGap},
+		"waits for its turn": {changes: seriesLength, rest: time.Millisecond, wait: time.Second, isOnAtLast: true},
+		"large files":        {changes: 100, bytes: holdBytes},
 	} {
-		var all tenures
-		dir, asked := &Node{Rec: meta.Inode{Ino: 1, Mode: meta.TypeDir, V: 1}}, 0
-		for range 100 {
-			dir.kept += c.foreign
-			all.journaled += c.journaled
-			if all.countChange(&batch{touched: []*Node{dir}}, c.roundTrip) > 0 {
-				if asked++; name != "never granted" {
-					all.noteWriteLeases([]lcfs.Ino{1})
-				}
+		synctest.Test(t, func(t *testing.T) {
+			var s series
+			for range c.changes {
+				s.noteChange(time.Now())
+				s.noteWrite(c.bytes)
+				time.Sleep(c.rest)
+				began := time.Now()
+				time.Sleep(c.wait)
+				s.noteWait(began)
 			}
-		}
-		if asked != c.want {
-			t.Errorf("%s: %d requests, want %d", name, asked, c.want)
-		}
+			if s.isOn() != c.isOnAtLast {
+				t.Errorf("%s: the series is on: %v", name, s.isOn())
+			}
+		})
 	}
 }

@@ -29,6 +29,9 @@ func (tx *Tx) Edit(n *Node) *meta.Inode {
 		n.batch = tx.b
 		if !tx.bytes {
 			tx.v.fetch.noteChange(n)
+			if l := tx.v.leases.leaseCovering(n); l != nil {
+				l.changed = true
+			}
 		}
 		tx.b.touched = append(tx.b.touched, n)
 	}

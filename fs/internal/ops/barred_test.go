@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -16,7 +17,7 @@ import (
 func TestRemovedWithLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newWorld(t).mount(t, false)
-		m.names.Grant([]lcfs.Ino{root}, true)
+		m.names.Grant([]lcfs.Ino{root}, true, metadata.Terms{})
 		m.conn.SetTrust(0)
 		defer m.conn.SetTrust(time.Hour)
 		time.AfterFunc(time.Second, func() { m.conn.Barred.Store(true) })

@@ -186,6 +186,9 @@ func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, leas
 	if off < 0 || off+int64(len(p)) > lcfs.MaxFileSize {
 		return 0, &lcfs.Error{Op: "write", Kind: lcfs.TooLarge, Ino: f.Ino}
 	}
+	if err := o.announceWrite(ctx, f, len(p)); err != nil {
+		return 0, err
+	}
 	if err := f.Heard.Write(); err != nil {
 		return 0, err
 	}
@@ -206,6 +209,17 @@ func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, leas
 		}
 	}
 	return n, err
+}
+
+// announceWrite tells the leases of a write, and may wait for the write lease. Only the end of ctx
+// is an error: the write has its own ways to fail.
+func (o *openFiles) announceWrite(ctx context.Context, f File, bytes int) error {
+	if !f.Quiet && !f.Append {
+		o.db.NoteWrite(bytes)
+	} else if err := o.db.BeginWrite(ctx, f.Ino, bytes, f.Append); lcfs.KindOf(err) == lcfs.Interrupted {
+		return err
+	}
+	return nil
 }
 
 // claimAndWrite claims room and takes the bytes. The claim comes first, because the return of a
@@ -261,11 +275,18 @@ func (o *openFiles) appendUnderLease(ctx context.Context, f File, rules filedata
 	if !o.db.Owns(f.Ino) {
 		return filedata.ErrEndMoved
 	}
-	a, err := o.inodes.GetAttr(ctx, f.Ino)
+	var size int64
+	err := o.db.ViewBytes(ctx, func(tx *metadata.Tx) error { // the return of the lease waits for this
+		n, err := tx.Inode(f.Ino)
+		if err == nil {
+			size = o.inodes.attrOf(tx, n).Size
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	return o.data.WriteAtEnd(ctx, f.Ino, f.FID, rules, a.Size, p, o.db.Now(), mark)
+	return o.data.WriteAtEnd(ctx, f.Ino, f.FID, rules, size, p, o.db.Now(), mark)
 }
 
 // Appended waits for the appends in progress, which may have found the end of their file under a
@@ -307,7 +328,7 @@ func (o *openFiles) commitUnlessDeferred(ctx context.Context, ino lcfs.Ino) erro
 // mayCommitLater reports whether data may be committed after the program has closed its file: no
 // other mount has to see the data, and the cluster has space.
 func (o *openFiles) mayCommitLater(ino lcfs.Ino) bool {
-	return !o.space.nearlyFull.Load() && o.db.Owns(ino)
+	return !o.space.nearlyFull.Load() && o.db.MayCommitLater(ino)
 }
 
 // FsyncFile makes a file's content, attributes and names durable, or reports their loss.
@@ -329,7 +350,8 @@ func (o *openFiles) FsyncFile(ctx context.Context, f File) error {
 // that a replay finds the file as the writes did. They need a commit, so a file that is not logged
 // yet gains nothing from the log then; it is usually new, and about to be renamed.
 func (o *openFiles) logOrCommit(ctx context.Context, f File) error {
-	mayLog := o.data.MayLog() && o.mayCommitLater(f.Ino)
+	// after a crash, a replay would overwrite the bytes that another mount has appended meanwhile
+	mayLog := o.data.MayLog() && o.mayCommitLater(f.Ino) && !o.db.IsOpenElsewhere(f.Ino)
 	if mayLog && o.db.HasPendingChanges() {
 		if !o.data.IsLogged(f.Ino) {
 			return o.data.Fsync(ctx, f.Ino)

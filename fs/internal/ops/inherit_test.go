@@ -132,7 +132,7 @@ func TestInheritChanges(t *testing.T) {
 	defer conn.Close()
 	conn.SetTrust(time.Hour)
 	p := w.startProcess(t, conn, handovertest.New(t))
-	p.names.Grant([]lcfs.Ino{lcfs.WholeVolume}, true)
+	p.names.Grant([]lcfs.Ino{lcfs.WholeVolume}, true, metadata.Terms{})
 	vols := []*ops.Volume{p.vol}
 	random, rnd := opstest.New(*seed, 1, []lcfs.Ino{lcfs.RootIno}, vols...), rand.New(rand.NewPCG(*seed, 0))
 	inherited := 0

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -39,7 +40,7 @@ func TestChangeReplaced(t *testing.T) {
 			replacer.conn.AwaitReleases()
 			if c.leased {
 				m.conn.SetTrust(time.Hour)
-				m.names.Grant([]lcfs.Ino{root}, false)
+				m.names.Grant([]lcfs.Ino{root}, false, metadata.Terms{})
 			}
 			chmod := func() error {
 				_, err := m.SetAttr(bg, old, ops.Change{Mode: new(uint32(0o600))})

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -43,7 +44,7 @@ func newCatchUpScene(t *testing.T) *catchUpScene {
 	return s
 }
 
-func (s *catchUpScene) grant() { s.reader.names.Grant([]lcfs.Ino{s.dir}, false) }
+func (s *catchUpScene) grant() { s.reader.names.Grant([]lcfs.Ino{s.dir}, false, metadata.Terms{}) }
 
 // interrupt takes the reader's lease away while change runs, and resets the counts.
 func (s *catchUpScene) interrupt(change func()) {

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -18,7 +19,7 @@ func TestKernelTrust(t *testing.T) {
 		w := newWorld(t)
 		m := w.mount(t, false)
 		m.conn.SetTrust(time.Hour)
-		m.names.Grant([]lcfs.Ino{root}, true)
+		m.names.Grant([]lcfs.Ino{root}, true, metadata.Terms{})
 		trust := func(dir lcfs.Ino, name string) time.Duration {
 			a, err := m.Create(bg, dir, name, meta.TypeDir|0o755, 0, ops.Caller{})
 			must(t, err)
@@ -34,7 +35,7 @@ func TestKernelTrust(t *testing.T) {
 			t.Error("the kernel may keep nothing, though nobody has ever wanted a lease")
 		}
 		const other = 77
-		m.names.Grant([]lcfs.Ino{other}, false)
+		m.names.Grant([]lcfs.Ino{other}, false, metadata.Terms{})
 		m.names.Recall([]lcfs.Ino{other}, func(_, _ []lcfs.Ino) {})
 		if d := trust(root, "early"); d != 0 {
 			t.Errorf("the kernel may keep for %s what may be in dispute", d)

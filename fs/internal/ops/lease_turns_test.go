@@ -458,7 +458,7 @@ func testOvertaken(t *testing.T) {
 		return 0
 	}
 	w.Answer = func(g *wire.Get, _ *wire.Rows) {
-		if g.Turn {
+		if g.Firm != nil {
 			turns++
 		}
 	}

@@ -99,7 +99,7 @@ func testOpenRemoved(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	m.conn.SetTrust(time.Hour)
-	m.names.Grant([]lcfs.Ino{root}, true)
+	m.names.Grant([]lcfs.Ino{root}, true, metadata.Terms{})
 	ino := m.create(t, root, "removed", meta.TypeFile|0o644)
 	must(t, m.SyncNames(bg, ino))
 	f, err := m.Open(bg, ino, false)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -138,7 +139,7 @@ func TestLeasesCoverBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newWorld(t).mount(t, false)
 		m.conn.SetTrust(time.Hour)
-		m.names.Grant([]lcfs.Ino{lcfs.RootIno}, true)
+		m.names.Grant([]lcfs.Ino{lcfs.RootIno}, true, metadata.Terms{})
 		dir := m.create(t, lcfs.RootIno, "d", meta.TypeDir)
 		file := m.create(t, dir, "f", meta.TypeFile)
 		must(t, m.Rename(bg, dir, "f", lcfs.RootIno, "f", 0))

@@ -46,6 +46,9 @@ func (v *Volume) removeName(ctx context.Context, op string, parent lcfs.Ino, nam
 		if err := may(n); err != nil {
 			return err
 		}
+		if err := tx.KeepBytesForOthers(n); err != nil {
+			return err
+		}
 		now := max(tx.Now(dir), tx.Now(n))
 		if err := tx.Unlink(dir, name, n); err != nil {
 			return err

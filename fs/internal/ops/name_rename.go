@@ -129,6 +129,11 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 	if err != nil || old == n {
 		return n, nil, err // two names of one inode: POSIX says that nothing happens
 	}
+	if old != nil && r.flags != RenameExchange {
+		if err := tx.KeepBytesForOthers(old); err != nil {
+			return nil, nil, err
+		}
+	}
 	crossers, err := r.listCrossings(src, n, dst, old)
 	if err != nil {
 		return nil, nil, err

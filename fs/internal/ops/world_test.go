@@ -160,7 +160,7 @@ func (w *world) mount(t testing.TB, jitter bool, change ...func(*metadata.Config
 // grantVolumeLease gives the mount the lease on the whole volume.
 func (m *mount) grantVolumeLease() {
 	m.conn.SetTrust(time.Hour)
-	m.names.Grant([]lcfs.Ino{lcfs.WholeVolume}, true)
+	m.names.Grant([]lcfs.Ino{lcfs.WholeVolume}, true, metadata.Terms{})
 }
 
 // recallVolumeLease takes the lease on the whole volume back.

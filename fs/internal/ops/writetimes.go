@@ -34,7 +34,7 @@ func (w *WriteTimes) mtimeForCommit(tx *metadata.Tx, p fileChange) int64 {
 	switch {
 	case p.mtime == 0 || pending && last == 0:
 		return 0
-	case (pending || p.appends) && !tx.Hidden(p.n):
+	case pending && !tx.HiddenSince(p.n, last), p.appends && !tx.Hidden(p.n):
 		now := tx.Now(p.n)
 		if pending && now-last < int64(justTold) && w.data.WasMtimeSeen(p.n.Rec.Ino) {
 			return last

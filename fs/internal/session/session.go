@@ -37,15 +37,15 @@ type Events interface {
 	// not wait for this session.
 	Servers(*wire.Servers)
 	// Granted announces leases on directories: no other mount changes the metadata that they cover,
-	// and with write no other mount reads it. lcfs.WholeVolume covers everything. Granted must
+	// and with Write no other mount reads it. lcfs.WholeVolume covers everything. Granted must
 	// return soon.
-	Granted(dirs []lcfs.Ino, write bool)
+	Granted(Grant)
 	// Recalled asks for leases that another mount needs. The mount returns a lease by calling done
 	// with it, and with the inodes that are open under it; done may be called with locks held.
 	// Recalled must return soon, and must not wait for this session. If the mount must flush first,
 	// Recalled returns a function that does so, otherwise nil. dirs may name leases that this mount
-	// does not have.
-	Recalled(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) (flush func())
+	// does not have. The mount may go on using the leases for hold.
+	Recalled(dirs []lcfs.Ino, hold time.Duration, done func(dirs, open []lcfs.Ino)) (flush func())
 	// Ended announces that the session is over and that pending changes are lost. Commands fail
 	// until the mount calls renew, which begins the next session; renew may be called with locks
 	// held. Ended must return soon.

@@ -56,14 +56,14 @@ func (h *eventLog) want(t *testing.T, want ...string) {
 }
 
 func (h *eventLog) Servers(s *wire.Servers) { h.note("%d servers", len(s.Servers)) }
-func (h *eventLog) Granted(dirs []lcfs.Ino, write bool) {
-	h.write = dirs
-	h.note("granted %d, to write: %v", dirs, write)
+func (h *eventLog) Granted(g Grant) {
+	h.write = g.Dirs
+	h.note("granted %d, to write: %v", g.Dirs, g.Write)
 }
 func (h *eventLog) Slept()                       { h.note("slept") }
 func (h *eventLog) Holdings(tell func(Holdings)) { tell(Holdings{Open: h.open, Write: h.write}) }
 func (h *eventLog) Locks() []locks.Lock          { return nil }
-func (h *eventLog) Recalled(dirs []lcfs.Ino, done func(_, _ []lcfs.Ino)) func() {
+func (h *eventLog) Recalled(dirs []lcfs.Ino, _ time.Duration, done func(_, _ []lcfs.Ino)) func() {
 	h.note("recalled %d", dirs)
 	return func() {
 		time.Sleep(h.sleep)

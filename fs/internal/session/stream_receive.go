@@ -114,7 +114,7 @@ func (s *Session) handleUnsolicited(st *stream, d *wire.Down) error {
 	case *wire.Down_Grant:
 		s.handleGrant(b.Grant)
 	case *wire.Down_Recall:
-		s.handleRecall(b.Recall.Number, toInodes(b.Recall.Dirs))
+		s.handleRecall(b.Recall)
 	case *wire.Down_RecallRoom:
 		if s.cfg.RecallRoom != nil {
 			s.cfg.RecallRoom(lcfs.ProjectID(b.RecallRoom.Project))
@@ -129,25 +129,32 @@ func (s *Session) handleUnsolicited(st *stream, d *wire.Down) error {
 	return nil
 }
 
+// Grant holds new leases on directories; see wire.Grant.
+type Grant struct {
+	Dirs, Open      []lcfs.Ino
+	Write, Disputed bool
+}
+
 // handleGrant passes leases on to Events. On the wire, the lease on the whole volume has a number
 // instead of directories.
 func (s *Session) handleGrant(g *wire.Grant) {
 	s.grants.Add(1)
 	if g.Number == 0 {
-		s.cfg.Events.Granted(toInodes(g.Dirs), g.Write)
+		s.cfg.Events.Granted(Grant{Dirs: toInodes(g.Dirs), Open: toInodes(g.Open), Write: g.Write, Disputed: g.Disputed})
 		return
 	}
 	s.mu.Lock()
 	s.lease = g.Number
 	s.record.Set(recordLease, s.lease)
 	s.mu.Unlock()
-	s.cfg.Events.Granted([]lcfs.Ino{lcfs.WholeVolume}, true)
+	s.cfg.Events.Granted(Grant{Dirs: []lcfs.Ino{lcfs.WholeVolume}, Open: toInodes(g.Open), Write: true})
 }
 
-// handleRecall asks Events to return leases: the lease on the whole volume if number is not 0,
-// otherwise the leases on dirs. While the mount flushes, its keep-alives say so, and the masters
+// handleRecall asks Events to return leases: the lease on the whole volume if r has a number,
+// otherwise the leases on its dirs. While the mount flushes, its keep-alives say so, and the masters
 // give it more time.
-func (s *Session) handleRecall(number uint64, dirs []lcfs.Ino) {
+func (s *Session) handleRecall(r *wire.Recall) {
+	number, dirs, hold := r.Number, toInodes(r.Dirs), time.Duration(r.HoldMicros)*time.Microsecond
 	done := func(dirs, open []lcfs.Ino) {
 		s.sendLeaseReturn(&wire.Returned{Dirs: InosOnWire(dirs), Open: InosOnWire(open)})
 	}
@@ -155,7 +162,7 @@ func (s *Session) handleRecall(number uint64, dirs []lcfs.Ino) {
 		dirs = []lcfs.Ino{lcfs.WholeVolume}
 		done = func(_, open []lcfs.Ino) { s.sendLeaseReturn(&wire.Returned{Number: number, Open: InosOnWire(open)}) }
 	}
-	if flush := s.cfg.Events.Recalled(dirs, done); flush != nil {
+	if flush := s.cfg.Events.Recalled(dirs, hold, done); flush != nil {
 		s.returns.Go(func() {
 			s.returning.Add(1)
 			defer s.returning.Add(-1)

@@ -263,7 +263,7 @@ func (s *Snapshots) newDB(number uint64) *metadata.DB {
 		cfg.MemoryLimit, cfg.MaxNodes = 0, maxNodes
 	}
 	n := metadata.New(cfg, source)
-	n.Grant([]lcfs.Ino{lcfs.WholeVolume}, false)
+	n.Grant([]lcfs.Ino{lcfs.WholeVolume}, false, metadata.Terms{})
 	return n
 }
 

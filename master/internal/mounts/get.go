@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"lcfs/internal/allowance"
-	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -77,20 +76,13 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 	}
 	dirs.add(lcfs.Ino(g.List.GetIno()))
 	dirs.add(lcfs.Ino(g.Since.GetDir()))
-	answer := func() (gate <-chan struct{}) {
-		gate = t.tryGet(id, g, &dirs)
-		if gate == nil {
-			t.all.cfg.Metrics.Got(time.Since(began))
-			t.finishRequest()
-		}
-		return gate
+	finish := func() {
+		t.all.cfg.Metrics.Got(time.Since(began))
+		t.finishRequest()
 	}
-	var gate <-chan struct{}
-	turn := t.turnRequestOf(g)
-	if turn == nil {
-		if gate = answer(); gate == nil {
-			return
-		}
+	if !asksForTurn(g) && t.tryGet(id, g, &dirs) {
+		finish()
+		return
 	}
 	n := sizeInMemory(g)
 	if t.gets.Add(1) > maxWaiting || !t.delayed.tryReserve(n) {
@@ -102,11 +94,7 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 	t.term.Streams.Go(func() {
 		defer t.gets.Add(-1)
 		defer t.delayed.release(n)
-		if turn != nil {
-			t.answerInTurn(id, g, turn, answer)
-		} else {
-			t.retryGetAfterGate(id, g, gate, answer)
-		}
+		t.answerInTurn(id, g, &dirs, finish)
 	})
 }
 
@@ -127,40 +115,17 @@ func (t *mountStream) answerAtOnce(id uint64, g *wire.Get) bool {
 	return true
 }
 
-// retryGetAfterGate calls answer each time its gate is closed, until it returns no gate.
-func (t *mountStream) retryGetAfterGate(id uint64, g *wire.Get, gate <-chan struct{}, answer func() <-chan struct{}) {
-	var late <-chan time.Time
-	if g.Upkeep { // programs in its mount may be waiting for the same inode
-		late = time.After(sessions.SilentLimit)
-	}
-	for gate != nil {
-		select {
-		case <-gate:
-			gate = answer()
-		case <-late:
-			t.sendError(id, errLeased)
-			t.finishRequest()
-			return
-		case <-t.ctx.Done():
-			t.finishRequest()
-			return
-		}
-	}
-}
-
-// tryGet answers a Get unless another session has a conflicting lease; in that case the caller
-// tries again when gate is closed. dirs are the directories whose leases are known to cover the
-// rows. Reading may reveal more such directories; tryGet then adds them and reads again.
-func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan struct{}) {
+// tryGet answers a Get, unless it has to wait for the lease of another session. dirs are the
+// directories whose leases are known to cover the rows. Reading may reveal more such directories;
+// tryGet then adds them and reads again.
+func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (isAnswered bool) {
 	for {
-		access, gate := t.beginGetAccess(g, dirs.list)
+		access := t.beginGetAccess(g, dirs.list)
 		if access == nil {
 			if g.IfFree {
 				t.sendError(id, errNotFree)
-			} else if gate == nil {
-				t.sendError(id, errLeased)
 			}
-			return gate
+			return g.IfFree
 		}
 		rows, found := t.readRows(g, access.Alone())
 		known := len(dirs.list)
@@ -173,7 +138,7 @@ func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan 
 		}
 		t.endAccess(access, true)
 		t.sendAfterKeyring(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: rows}})
-		return nil
+		return true
 	}
 }
 

@@ -38,7 +38,7 @@ func (t *mountStream) answerTree(id uint64, l *wire.List) {
 	const dirCost, countedPerName = 4, 32 // empty and large directories use up the limit, too
 	answer, queue := &wire.Rows{}, []lcfs.Ino{lcfs.Ino(l.Ino)}
 	for left := listLimit(l); len(queue) > 0 && left > 0; queue, left = queue[1:], left-dirCost {
-		access, _ := t.beginGetAccess(&wire.Get{IfFree: true}, queue[:1])
+		access := t.beginGetAccess(&wire.Get{IfFree: true}, queue[:1])
 		if access == nil {
 			continue
 		}
@@ -110,7 +110,7 @@ func (t *mountStream) answerLeaseWishes(id uint64, g *wire.Get) {
 func (t *mountStream) upgradeLeases(dirs []lcfs.Ino) {
 	for late := time.After(upgradeLimit); ; {
 		t.all.mu.Lock()
-		waiting, actions := t.all.table.UpgradeLeases(time.Now(), t.sid, dirs, t.all.opens.Elsewhere)
+		waiting, actions := t.all.table.UpgradeLeases(time.Now(), t.sid, dirs)
 		t.all.sendLeaseActions(actions)
 		gate := t.all.gate
 		t.all.mu.Unlock()

@@ -12,18 +12,16 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// sendLeaseActions sends lease decisions to mounts, and decisions on turns to their requests. The
-// caller holds all.mu, so a recall cannot overtake its grant.
+// sendLeaseActions sends lease decisions to mounts, and decisions on turns to their requests. It
+// follows each change of the table, and so also advances the queues. The caller holds all.mu, so a
+// recall cannot overtake its grant.
 func (all *Mounts) sendLeaseActions(actions []sessions.Action) {
-	for _, a := range actions {
-		if a.Kind == sessions.Grant && a.Length > 0 {
-			time.AfterFunc(a.Length, func() { // the tenure is over
-				all.mu.Lock()
-				defer all.mu.Unlock()
-				all.openGate()
-			})
-		}
+	for _, a := range append(actions, all.table.AdvanceQueues(time.Now())...) {
 		t := all.byID[a.SID]
+		dirs := inosToWire(a.Dirs)
+		if a.Number != 0 { // a number marks the lease on the whole volume
+			dirs = nil
+		}
 		switch {
 		case a.Kind == sessions.BeginTurn:
 			all.turns[a.Turn] <- a.Length
@@ -31,16 +29,13 @@ func (all *Mounts) sendLeaseActions(actions []sessions.Action) {
 			close(all.turns[a.Turn])
 			delete(all.turns, a.Turn)
 		case t == nil:
-		case a.Kind == sessions.Grant && a.Number != 0: // a number marks the lease on the whole volume
-			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Number: a.Number}}})
-			t.grants.Add(1)
 		case a.Kind == sessions.Grant:
-			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Dirs: inosToWire(a.Dirs), Write: a.Write}}})
+			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Number: a.Number, Dirs: dirs,
+				Write: a.Write && a.Number == 0, Disputed: a.Disputed, Open: inosToWire(a.Open)}}})
 			t.grants.Add(1)
-		case a.Kind == sessions.Recall && a.Number != 0:
-			t.out.push(&wire.Down{Body: &wire.Down_Recall{Recall: &wire.Recall{Number: a.Number}}})
 		case a.Kind == sessions.Recall:
-			t.out.push(&wire.Down{Body: &wire.Down_Recall{Recall: &wire.Recall{Dirs: inosToWire(a.Dirs)}}})
+			t.out.push(&wire.Down{Body: &wire.Down_Recall{Recall: &wire.Recall{Number: a.Number, Dirs: dirs,
+				HoldMicros: uint32(a.Length.Microseconds())}}})
 		}
 	}
 }
@@ -137,29 +132,28 @@ func leaseDirsOf(c *meta.Commit) []lcfs.Ino {
 	return s.list
 }
 
-// beginGetAccess begins the access of a Get, see sessions.Table.BeginAccess. If it returns no
-// access, the caller tries again when gate is closed. gate is nil if upkeep would have to wait for
-// a silent mount, or a prefetch for any mount.
-func (t *mountStream) beginGetAccess(g *wire.Get, dirs []lcfs.Ino) (access *sessions.Access, gate <-chan struct{}) {
+// beginGetAccess begins the access of a Get, see sessions.Table.BeginAccess. It returns nil if the
+// Get has to wait for leases.
+func (t *mountStream) beginGetAccess(g *wire.Get, dirs []lcfs.Ino) *sessions.Access {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	now, table := time.Now(), t.all.table
 	if g.IfFree {
-		return t.beginFreeAccess(now, dirs), nil
+		return t.beginFreeAccess(now, dirs)
 	}
 	begin := table.BeginAccess
 	if g.Upkeep {
 		if t.all.hasSleepingWriter(now, dirs) {
-			return nil, nil
+			return nil
 		}
 		begin = table.BeginPatientAccess
 	}
 	access, actions := begin(now, t.sid, g.Alone, dirs)
 	if access != nil {
-		actions = append(actions, table.GiveLeases(now, access, t.all.opens.Elsewhere)...)
+		actions = append(actions, table.GiveLeases(now, access)...)
 	}
 	t.all.sendLeaseActions(actions)
-	return access, t.all.gate
+	return access
 }
 
 // hasSleepingWriter reports whether a silent session has a write lease on one of dirs. The caller
@@ -176,11 +170,13 @@ func (t *mountStream) beginCommitAccess(c *meta.Commit, command *wire.Command) *
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	access, actions := t.all.table.BeginCommit(time.Now(), t.sid, command.Seq, c, dirs)
-	t.all.sendLeaseActions(actions)
 	if access != nil {
-		access.AskForTenure(time.Duration(command.TenureMillis) * time.Millisecond)
+		if command.Series {
+			access.ContinueSeries()
+		}
 		t.all.table.GrantNewDirs(t.sid, made)
 	}
+	t.all.sendLeaseActions(actions)
 	return access
 }
 
@@ -188,5 +184,5 @@ func (t *mountStream) beginCommitAccess(c *meta.Commit, command *wire.Command) *
 func (t *mountStream) endAccess(v *sessions.Access, done bool) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	t.all.sendLeaseActions(t.all.table.EndAccess(time.Now(), v, done, t.all.opens.Elsewhere))
+	t.all.sendLeaseActions(t.all.table.EndAccess(time.Now(), v, done))
 }

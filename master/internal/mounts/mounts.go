@@ -136,8 +136,8 @@ type Mounts struct {
 // addMounts makes the Mounts of a volume with its known sessions, unless another call is faster.
 func (vs *Volumes) addMounts(n lcfs.VolumeNumber, known []lcfs.SessionID) *Mounts {
 	all := &Mounts{cfg: vs.cfg, term: vs.term, log: vs.term.Log, volumes: vs, number: n,
-		opens: sessions.NewOpens(), locks: locks.New(),
-		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*mountTally{}},
+		locks: locks.New(),
+		byID:  map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*mountTally{}},
 		events:  newMountEvents(),
 		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},
 		versions:    map[lcfs.SessionID]string{},
@@ -145,6 +145,7 @@ func (vs *Volumes) addMounts(n lcfs.VolumeNumber, known []lcfs.SessionID) *Mount
 		rounds:      map[lcfs.ProjectID]*freeRound{},
 		gate:        make(chan struct{}), turns: map[*sessions.Turn]chan<- time.Duration{}}
 	all.table, all.locks.Closed = sessions.New(time.Now(), all.term.Number, known), true
+	all.opens = all.table.Opens
 	all.view(func(v *state.View) {
 		if row, further := v.Volume(n); further {
 			all.project, all.log = row.Project, all.log.With("volume", row.Name)

@@ -1,101 +1,140 @@
 package mounts
 
 import (
+	"slices"
 	"time"
 
 	"lcfs/master/internal/sessions"
 	"lcfs/pkg/wire"
 )
 
-// turnRequestOf returns the turn in which to answer a Get, or nil if the Get needs none. A mount
-// whose commit a firm turn has refused gets a turn unasked: it would otherwise try again at once.
-func (t *mountStream) turnRequestOf(g *wire.Get) *sessions.TurnRequest {
-	asks := g.Turn || g.Firm != nil
-	if g.IfFree || !asks && !g.Alone {
-		return nil
-	}
-	r := &sessions.TurnRequest{Write: g.Alone && t.mayWrite(), Patient: g.Upkeep, Wide: g.Firm.GetWide(),
-		Firm: time.Duration(g.Firm.GetMillis()) * time.Millisecond, Number: g.Firm.GetNumber()}
-	var dirs dirSet
-	for _, n := range t.all.pairWithLeaseDirs(g.Inodes) {
-		if n.Dir != 0 {
-			r.Inodes = append(r.Inodes, n.Ino)
-			dirs.add(n.Dir)
+// asksForTurn reports whether a Get needs a turn even if no lease is in its way.
+func asksForTurn(g *wire.Get) bool { return !g.IfFree && (g.Alone || g.Series || g.Firm != nil) }
+
+// turnRequestOf returns the turn in which to answer a Get. dirs are the directories whose leases are
+// known to cover its rows; turnRequestOf may add more.
+func (t *mountStream) turnRequestOf(g *wire.Get, dirs *dirSet) sessions.TurnRequest {
+	mayWrite := t.mayWrite()
+	r := sessions.TurnRequest{Write: g.Alone && mayWrite, Series: g.Series && mayWrite, Patient: g.Upkeep,
+		Firm: g.Alone || g.Firm != nil, Wide: g.Firm.GetWide(), Number: g.Firm.GetNumber(),
+		Length: time.Duration(g.Firm.GetMillis()) * time.Millisecond, Hold: time.Duration(g.HoldMillis) * time.Millisecond}
+	if r.Firm {
+		for _, n := range t.all.pairWithLeaseDirs(g.Inodes) {
+			if n.Dir != 0 {
+				r.Inodes = append(r.Inodes, n.Ino)
+				dirs.add(n.Dir)
+			}
 		}
 	}
-	r.Dirs = dirs.list
-	t.all.mu.Lock()
-	defer t.all.mu.Unlock()
-	if !asks && !t.all.table.HasFirmTurns(t.sid, r.Dirs) {
-		return nil
-	}
+	r.Dirs = slices.Clone(dirs.list)
 	return r
 }
 
-// answerInTurn waits for the conflicting leases and then for a turn, and answers a Get in that
-// turn. It returns when the turn is over. answer is as in retryGetAfterGate.
-func (t *mountStream) answerInTurn(id uint64, g *wire.Get, r *sessions.TurnRequest, answer func() <-chan struct{}) {
-	begun := make(chan time.Duration, 1)
-	var turn *sessions.Turn
-	queue := func() (gate <-chan struct{}) {
-		if turn, gate = t.queueTurn(r, begun); turn == nil && gate == nil {
-			t.sendError(id, errLeased)
-			t.finishRequest()
-		}
-		return gate
+// waitingGet is a Get that needs a turn.
+type waitingGet struct {
+	t      *mountStream
+	id     uint64
+	g      *wire.Get
+	dirs   *dirSet          // see tryGet
+	finish func()           // called once, when the Get has its answer or needs none
+	late   <-chan time.Time // ends the wait of upkeep: programs in its mount may need the same inode
+}
+
+// answerInTurn answers a Get in its turn, and returns when that is over. If reading reveals further
+// directories with leases in the way, it takes another turn with these.
+func (t *mountStream) answerInTurn(id uint64, g *wire.Get, dirs *dirSet, finish func()) {
+	w := &waitingGet{t: t, id: id, g: g, dirs: dirs, finish: finish}
+	if g.Upkeep {
+		w.late = time.After(sessions.SilentLimit)
 	}
-	if t.retryGetAfterGate(id, g, queue(), queue); turn == nil {
-		return
+	for !w.takeTurn() {
+	}
+}
+
+// takeTurn waits for one turn, and reports whether the Get is finished.
+func (w *waitingGet) takeTurn() (isFinished bool) {
+	t, r := w.t, w.t.turnRequestOf(w.g, w.dirs)
+	if w.isUpkeepBlocked() { // before the turn recalls a lease
+		w.refuseUpkeep()
+		return true
+	}
+	begun := make(chan time.Duration, 1)
+	turn, gate := t.queueTurn(r, begun)
+	if turn == nil {
+		_, ok := w.await(nil, gate, nil)
+		return !ok
 	}
 	end := func() {
 		t.all.updateSessions(func(table *sessions.Table) { t.all.sendLeaseActions(table.EndTurn(time.Now(), turn)) })
 	}
 	defer end()
-	length, ok := t.awaitTurn(turn, begun)
+	length, ok := w.await(turn, nil, begun)
 	if !ok {
-		t.finishRequest()
-		return
+		return true
 	}
 	defer time.AfterFunc(length, end).Stop() // answering may block, if the mount reads nothing
-	t.retryGetAfterGate(id, g, answer(), answer)
-	select {
-	case <-begun:
-	case <-t.ctx.Done():
+	if !t.tryGet(w.id, w.g, w.dirs) {
+		return false
 	}
+	if w.finish(); r.Firm {
+		select {
+		case <-begun:
+		case <-t.ctx.Done():
+		}
+	}
+	return true
 }
 
-// queueTurn is like beginGetAccess, for a turn. begun gets the turn's length when it begins, and is
-// closed when it ends.
-func (t *mountStream) queueTurn(r *sessions.TurnRequest,
+// queueTurn puts a turn into the queues. begun gets the turn's length when it begins, and is closed
+// when it ends. If the turn is nil, the caller tries again when gate is closed.
+func (t *mountStream) queueTurn(r sessions.TurnRequest,
 	begun chan<- time.Duration) (turn *sessions.Turn, gate <-chan struct{}) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	now := time.Now()
-	if r.Patient && t.all.hasSleepingWriter(now, r.Dirs) {
-		return nil, nil
-	}
-	turn, actions := t.all.table.QueueTurn(now, t.sid, *r)
-	if turn == nil {
-		gate = t.all.gate
-	} else {
+	if turn = t.all.table.QueueTurn(time.Now(), t.sid, r); turn != nil {
 		t.all.turns[turn] = begun
 	}
-	t.all.sendLeaseActions(actions)
-	return turn, gate
+	t.all.sendLeaseActions(nil)
+	return turn, t.all.gate
 }
 
-// awaitTurn waits until a turn begins or is released. ok is false if the stream ends first.
-func (t *mountStream) awaitTurn(turn *sessions.Turn, begun <-chan time.Duration) (length time.Duration, ok bool) {
-	for {
+// await waits until a turn begins or is released, or else until gate is closed. If ok is false, it
+// has finished the Get: the stream has ended, or upkeep waits no longer.
+func (w *waitingGet) await(turn *sessions.Turn, gate <-chan struct{},
+	begun <-chan time.Duration) (length time.Duration, ok bool) {
+	t := w.t
+	for isLate := false; !isLate && !w.isUpkeepBlocked(); {
 		select {
 		case length = <-begun:
 			return length, true
+		case <-gate:
+			return 0, true
 		case <-t.ctx.Done():
+			t.finishRequest()
 			return 0, false
+		case <-w.late:
+			isLate = true
 		case <-time.After(time.Second):
-			t.all.updateSessions(func(table *sessions.Table) {
-				t.all.sendLeaseActions(table.BeginTurnIfDue(time.Now(), turn))
-			})
+			if turn != nil {
+				t.all.updateSessions(func(table *sessions.Table) { table.RetryTurn(turn) })
+			}
 		}
 	}
+	w.refuseUpkeep()
+	return 0, false
+}
+
+func (w *waitingGet) refuseUpkeep() {
+	w.t.sendError(w.id, errLeased)
+	w.t.finishRequest()
+}
+
+// isUpkeepBlocked reports whether the Get is upkeep that would have to wait for a silent mount.
+func (w *waitingGet) isUpkeepBlocked() bool {
+	if !w.g.Upkeep {
+		return false
+	}
+	w.t.all.mu.Lock()
+	defer w.t.all.mu.Unlock()
+	return w.t.all.hasSleepingWriter(time.Now(), w.dirs.list)
 }

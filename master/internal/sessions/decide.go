@@ -268,5 +268,7 @@ func (t *Table) grantVolumeLeaseIfAlone(now time.Time) []Action {
 	}
 	t.granted++
 	t.grantVolumeLease(to.sid, t.granted)
-	return []Action{{Kind: Grant, SID: to.sid, Dirs: []lcfs.Ino{lcfs.WholeVolume}, Write: true, Number: t.granted}}
+	open, _ := t.Opens.listElsewhere(lcfs.WholeVolume, to.sid)
+	return []Action{{Kind: Grant, SID: to.sid, Dirs: []lcfs.Ino{lcfs.WholeVolume}, Write: true, Number: t.granted,
+		Open: open}}
 }

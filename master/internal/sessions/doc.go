@@ -18,9 +18,9 @@
 // that it will probably use (prefetch.go).
 //
 // A lease that conflicts with another session's request is recalled first. The directory is then in
-// dispute: for a moment only the requesting session can get a lease on it, so that its request gets
-// through. If that happens again soon, no session gets a write lease, for longer each time. Read
-// leases come back once the last change is twice as old as their last recall has taken.
+// dispute for two seconds (disputes.go). There, only a mount that makes a series of changes gets the
+// write lease; any other change is committed before its call returns. Read leases come back once
+// the last change is twice as old as their last recall has taken.
 //
 // A mount that is the only one awake for a second gets a write lease on lcfs.WholeVolume in place
 // of all its leases. This volume lease follows the same rules, but covers everything. A mount that
@@ -30,28 +30,35 @@
 //
 // # Turns
 //
-// Of all changes built from the same record only one succeeds, and the nearest mount wins that race
-// every time. So a mount that has lost asks for a turn on its inodes (turns.go). A turn is no
-// lease: it lets a mount trust nothing, and the versions in a commit still decide. It therefore
-// works where other mounts have files open, and neither the log nor a hello lists it.
+// A request that meets a conflicting lease waits for its turn, and so does a mount whose commit was
+// refused (turns.go). A turn enters the queues of all its directories at once, and all queues have
+// the same order. While a lease is in its way, a turn delays no request and refuses no commit. It
+// only keeps conflicting leases from the sessions after it.
 //
-// An advisory turn lasts 10 ms, and only spaces the retries. A firm turn also refuses the commits
-// of other sessions on its inodes, from the moment that it enters the queue, unless their own turn
-// is running ahead of it. It begins when the turns ahead and the commits under way have ended. It
-// ends with its session's commit, release or stream, or after the time that the mount has asked
-// for.
+// A turn begins with its gifts (gifts.go): write leases for a series, and otherwise read leases.
+// The next turn recalls them at once. So the lease rotates among the mounts that want it.
 //
-//   - A turn is an access that stays open. It enters the queue only when the conflicting leases are
-//     back, and invariant 2 keeps them away. So no turn refuses a batch made under a write lease.
-//   - A turn enters the queues of all its directories at once, with one ticket. So turns never wait
-//     for one another in a cycle.
-//   - No turn refuses the repetition of a commit that is under way.
-//   - A mount that dies or lies holds inodes for maxTurn at most. Its next turn on them then goes
-//     to the back. After a firm turn for reading, its next such turns are advisory for as long.
+// The turn of a plain read ends with its answer. A firm turn prepares a commit, and works where the
+// session gets no write lease. It lets a mount trust nothing, so neither the log nor a hello lists
+// it. Once no lease is in its way, it refuses the commits of other sessions on its inodes, unless
+// their own turn is running (commits.go). It begins when the overlapping turns ahead and the
+// commits under way have ended. It ends with its session's commit, release or stream, or after the
+// time that the mount has asked for.
 //
-// A turn brings one change through. A far mount with many changes asks for a tenure (tenure.go): a
-// write lease despite the dispute, whose recall the leader delays by a second at most. All
-// invariants hold for that lease, so a directory with another mount's open file has no tenures.
+//   - A running turn is an access that stays open, so invariant 2 keeps conflicting leases away.
+//   - No turn refuses a batch made under a write lease, or the repetition of a commit under way.
+//   - A mount that dies or lies holds inodes by a turn for maxHold at most.
+//
+// # The hold
+//
+// One clock measures how long a session keeps others waiting, by leases or by turns (hold.go). It
+// starts with a turn, and stops when the session has returned its recalled leases and ended its
+// turns. A hold is 20 ms on that clock, or what a far mount asks for. A recall says how much of it
+// is left. The mount may keep the lease for that time, as long as its programs use it.
+//
+// A session keeps its place in the queues until it has used up its hold, or has rested for as long.
+// Its new place is the time at which it last held. So a mount that makes one change goes first,
+// and no turn waits for more than one hold of each other session.
 //
 // # Invariants
 //
@@ -59,9 +66,10 @@
 //     touches the covered inodes. While a session has a read lease, the leader handles none that
 //     changes them. A Get with no_lease stands outside: its sender accepts outdated rows.
 //  2. No session gets a lease while a conflicting request of another session is under way.
-//  3. No session gets a write lease on a directory in which another session holds a file open,
-//     since that session may have data to commit. (The volume lease is no exception: the other
-//     sessions are silent then, and their commits recall the lease when they come back.)
+//  3. Another session's open file keeps a write lease from a session, unless that one makes a series
+//     of changes and has itself no file open under another session's write lease. The grant lists
+//     such files, so that the holder keeps their bytes. (The volume lease is given despite open
+//     files: the other sessions are silent then, and their commits recall it when they come back.)
 //  4. The leader ends a session only if it has been silent for SilentLimit and blocks another
 //     session, or has been silent for an hour. A session that does not return a lease in time gets
 //     no more answers and counts as silent from then on, so its mount has stopped trusting its
@@ -141,19 +149,22 @@
 // Only reads wait for leases, and they do not hold up the mount's other requests. A Commit does not
 // wait: the leader refuses it at once, without any effect. The mount then waits with a Get (alone)
 // and repeats the commit. To return a lease, a mount must flush two things. One is the changes made
-// under the lease, which no other lease can block. The other is file data. Data of a file without a
-// write lease is committed while the file is open, so only read leases can block it (invariant 3).
-// Their holders return those at once, whatever else they wait for.
+// under the lease, which no other lease can block. The other is file data, whose commit may include
+// a file without a write lease. Such a file is open. Read leases on it come back after their hold,
+// whatever else their holders wait for. A write lease on it makes the flush wait for another
+// mount's flush. But by invariant 3, that mount could wait for no third one when it got the lease.
+// So the last grant of a cycle would have been refused. A session keeps its place until it has
+// returned its leases, so the flush does not queue behind a whole round.
 //
 // The changes may wait for the bytes of files that were closed before them, in any directory. A
 // batch carries only files under the mount's write leases. It waits for chunkservers, and for
 // commits of chunks that name no inode, so no lease can block it. If the chunkservers take no bytes
 // for 10 s, a recall sends the changes alone.
 //
-// A firm turn can block the data of a file without a write lease, too. But a queued turn waits for
-// no lease, and a running turn ends by the leader's clock, whatever its mount waits for. That clock
-// also ends the one cycle that remains: the operation in the turn needs a further directory, whose
-// holder's flush needs the turn.
+// A firm turn can block the data of a file without a write lease, too. But it does so only while it
+// waits for no lease, and a running turn ends by the leader's clock, whatever its mount waits for.
+// That clock also ends the one cycle that remains: the operation in the turn needs a further
+// directory, whose holder's flush needs the turn.
 //
 // # Cost
 //

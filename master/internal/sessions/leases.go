@@ -18,14 +18,13 @@ const (
 type directory struct {
 	holders []leaseHolder // one writer, or any number of readers
 	uses    []dirUse
-	turns   []*Turn // each has a use, too
 }
 
 type leaseHolder struct {
 	sid      lcfs.SessionID
 	write    bool
 	recalled bool
-	tenure   time.Time // no request recalls the lease before this time; zero if it came without a tenure
+	due      time.Time // when its hold ends, if a request has recalled the lease; otherwise zero
 }
 
 type dirUse struct {
@@ -43,8 +42,9 @@ type Access struct {
 	dirs  []lcfs.Ino
 
 	commit  *pendingCommit
-	mayLose bool          // see MayLoseRace
-	tenure  time.Duration // see AskForTenure
+	mayLose bool  // see MayLoseRace
+	series  bool  // see ContinueSeries
+	turn    *Turn // nil unless this is the access of a running turn
 }
 
 // Alone reports whether the session held the volume lease when the access began, so that no other
@@ -62,7 +62,7 @@ type Lease struct {
 // BeginAccess begins a request of an admitted session. The request reads, or with write changes,
 // inodes that the leases on dirs cover; dirs must have no duplicates. The caller must end the
 // Access with EndAccess. The Access is nil if other sessions must first return leases or report
-// them; the caller may then try again after each change of the table.
+// them; a request that can wait then takes a turn (QueueTurn).
 func (t *Table) BeginAccess(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (*Access, []Action) {
 	return t.tryAccess(now, dirUse{sid: sid, write: write}, dirs, false)
 }
@@ -74,22 +74,38 @@ func (t *Table) BeginPatientAccess(now time.Time, sid lcfs.SessionID, write bool
 }
 
 func (t *Table) tryAccess(now time.Time, u dirUse, dirs []lcfs.Ino, patient bool) (*Access, []Action) {
-	sid, write := u.sid, u.write
-	if t.alone != (lcfs.SessionID{}) {
-		dirs = []lcfs.Ino{lcfs.WholeVolume} // the volume lease covers all directories
-	}
-	if !t.Settled() && !t.hasLeasesOn(sid, write, dirs) {
-		return nil, nil
-	}
-	recalls, free := t.recallConflicting(now, sid, write, dirs, patient)
-	if write {
-		t.disputes.noteChange(now, dirs)
-	}
-	if !free {
+	if recalls, free := t.clearLeases(now, u, dirs, patient); !free {
 		return nil, recalls
 	}
-	v := &Access{sid: sid, write: write, alone: t.alone == sid, dirs: dirs, commit: u.commit}
-	for _, ino := range dirs {
+	return t.openAccess(u, dirs), nil
+}
+
+// leasesCovering returns the leases that a request on dirs has to do with.
+func (t *Table) leasesCovering(dirs []lcfs.Ino) []lcfs.Ino {
+	if t.alone != (lcfs.SessionID{}) {
+		return []lcfs.Ino{lcfs.WholeVolume}
+	}
+	return dirs
+}
+
+// clearLeases recalls the leases of other sessions that conflict with a request. free says that
+// there are none, and that no unknown ones can exist.
+func (t *Table) clearLeases(now time.Time, u dirUse, dirs []lcfs.Ino, patient bool) (recalls []Action, free bool) {
+	dirs = t.leasesCovering(dirs)
+	if !t.Settled() && !t.hasLeasesOn(u.sid, u.write, dirs) {
+		return nil, false
+	}
+	recalls, free = t.recallConflicting(now, u.sid, u.write, dirs, patient)
+	if u.write {
+		t.disputes.noteChange(now, dirs)
+	}
+	return recalls, free
+}
+
+// openAccess records a request that no lease conflicts with.
+func (t *Table) openAccess(u dirUse, dirs []lcfs.Ino) *Access {
+	v := &Access{sid: u.sid, write: u.write, alone: t.alone == u.sid, dirs: t.leasesCovering(dirs), commit: u.commit}
+	for _, ino := range v.dirs {
 		d := t.dirs[ino]
 		if d == nil {
 			d = &directory{}
@@ -97,7 +113,7 @@ func (t *Table) tryAccess(now time.Time, u dirUse, dirs []lcfs.Ino, patient bool
 		}
 		d.uses = append(d.uses, u)
 	}
-	return v, nil
+	return v
 }
 
 // hasLeasesOn reports whether the session has leases on all these directories, to write if write is
@@ -127,15 +143,7 @@ func (t *Table) recallConflicting(now time.Time, sid lcfs.SessionID, write bool,
 			}
 			free = false
 			if !h.recalled {
-				if now.Before(h.tenure) {
-					continue
-				}
-				t.disputes.begin(now, ino, sid)
-				recalls = t.recallLease(recalls, now, ino, h, patient)
-				if h.tenure.IsZero() && t.sessions[h.sid].noteRecallInBurst(now) {
-					// this session is walking a tree that the holder has made, or has read
-					recalls = t.recallLeases(recalls, now, h.sid, leaseChoice{onlyRead: !h.write}, patient)
-				}
+				recalls = t.recallForRequest(recalls, now, ino, h, patient)
 			} else if s := t.sessions[h.sid]; !patient && !s.hasRecallDeadline(ino) {
 				// the deadline begins now; a second recall could cross the return
 				delete(s.unhurried, ino)
@@ -145,6 +153,21 @@ func (t *Table) recallConflicting(now time.Time, sid lcfs.SessionID, write bool,
 		}
 	}
 	return recalls, free
+}
+
+// recallForRequest recalls a lease that another session's request conflicts with.
+func (t *Table) recallForRequest(actions []Action, now time.Time, ino lcfs.Ino, h *leaseHolder, patient bool) []Action {
+	if !slices.ContainsFunc(t.dirs[ino].holders, func(other leaseHolder) bool { return !other.due.IsZero() }) {
+		t.disputes.noteRecall(now, ino)
+	}
+	s := t.sessions[h.sid]
+	h.due = now.Add(s.hold.left(now))
+	actions = t.recallLease(actions, now, ino, h, patient)
+	if !t.disputes.isRepeated(now, ino) && s.noteRecallInBurst(now) {
+		// the other session is walking a tree that the holder has made, or has read
+		actions = t.recallLeases(actions, now, h.sid, leaseChoice{onlyRead: !h.write}, patient)
+	}
+	return actions
 }
 
 // recallLease asks for the return of a lease.
@@ -166,7 +189,7 @@ func (t *Table) recallLease(actions []Action, now time.Time, ino lcfs.Ino, h *le
 			return actions
 		}
 	}
-	return append(actions, Action{Kind: Recall, SID: h.sid, Dirs: []lcfs.Ino{ino}})
+	return append(actions, Action{Kind: Recall, SID: h.sid, Dirs: []lcfs.Ino{ino}, Length: s.hold.left(now)})
 }
 
 // GrantNewDirs grants write leases on the directories that an admitted request creates: no other
@@ -181,50 +204,30 @@ func (t *Table) GrantNewDirs(sid lcfs.SessionID, dirs []lcfs.Ino) {
 }
 
 // EndAccess ends an access; done says whether its request took effect. As a gift, the session gets
-// leases on the directories that no other session uses. open reports whether another session holds
-// a file open in a directory. Such a session may have unsent data, and must not have to wait for a
-// lease to commit it.
-func (t *Table) EndAccess(now time.Time, v *Access, done bool,
-	open func(lcfs.Ino, lcfs.SessionID) bool) (actions []Action) {
+// leases on the directories that no other session uses.
+func (t *Table) EndAccess(now time.Time, v *Access, done bool) (actions []Action) {
 	for _, ino := range v.dirs {
 		d := t.dirs[ino]
 		i := slices.Index(d.uses, dirUse{v.sid, v.write, v.commit})
 		d.uses = slices.Delete(d.uses, i, i+1)
 	}
 	if done {
-		actions = t.GiveLeases(now, v, open)
+		actions = t.GiveLeases(now, v)
 	}
 	for _, ino := range v.dirs {
 		t.forgetDirIfUnused(ino)
 	}
+	s := t.sessions[v.sid]
 	if v.commit != nil {
-		actions = append(actions, t.passTurns(now, v, done)...)
+		t.stirQueues(v.dirs...)
+		if done && s != nil {
+			actions = append(actions, t.endUsedTurns(now, s, v.commit.Commit)...)
+		}
 	}
-	if s := t.sessions[v.sid]; s != nil && len(s.leases)-len(s.recalled) > maxLeases {
+	if s != nil && len(s.leases)-len(s.recalled) > maxLeases {
 		actions = t.recallLeases(actions, now, v.sid, leaseChoice{spare: maxLeases / 2}, false)
 	}
 	return actions
-}
-
-// canGrantLease reports whether the session of an access may get a lease of the same mode on a
-// directory, and does not have it yet.
-func (t *Table) canGrantLease(now time.Time, ino lcfs.Ino, v *Access) bool {
-	if d := t.disputes.of[ino]; now.Before(d.until) && d.but != v.sid && !t.earnsTenure(now, ino, v) {
-		if v.write || d.withholdsReadLeases(now) {
-			return false
-		}
-	}
-	d := t.dirs[ino]
-	for _, h := range d.holders {
-		if h.recalled || h.sid == v.sid && (h.write || !v.write) || h.sid != v.sid && (h.write || v.write) {
-			return false
-		}
-	}
-	uses := d.uses
-	if whole := t.dirs[lcfs.WholeVolume]; whole != nil { // requests that began under the volume lease
-		uses = slices.Concat(uses, whole.uses)
-	}
-	return !slices.ContainsFunc(uses, func(u dirUse) bool { return u.sid != v.sid && (u.write || v.write) })
 }
 
 // grantLease records a lease, which replaces the session's earlier lease on the directory.
@@ -241,12 +244,12 @@ func (t *Table) grantLease(ino lcfs.Ino, sid lcfs.SessionID, write bool) {
 	d.holders = append(d.holders, leaseHolder{sid: sid, write: write})
 	s.leases[ino] = struct{}{}
 	t.updateSession(s)
-	t.retry = true // a waiting request must recall this lease, too
+	t.noteLeaseChange(ino) // a waiting request must recall this lease, too
 }
 
 // dropLease removes a session's lease on a directory.
 func (t *Table) dropLease(ino lcfs.Ino, sid lcfs.SessionID) {
-	t.retry = true
+	t.noteLeaseChange(ino)
 	s := t.sessions[sid]
 	if s == nil {
 		return
@@ -262,6 +265,18 @@ func (t *Table) dropLease(ino lcfs.Ino, sid lcfs.SessionID) {
 	delete(s.recalled, ino)
 	delete(s.unhurried, ino)
 	t.updateSession(s)
+}
+
+// noteLeaseChange has the requests that wait for a directory try again.
+func (t *Table) noteLeaseChange(ino lcfs.Ino) {
+	t.retry = true
+	t.stirQueues(ino)
+	t.queues.stirAll = t.queues.stirAll || ino == lcfs.WholeVolume
+}
+
+// findHolder returns the lease of a session, which must have one.
+func (d *directory) findHolder(sid lcfs.SessionID) *leaseHolder {
+	return &d.holders[slices.IndexFunc(d.holders, func(h leaseHolder) bool { return h.sid == sid })]
 }
 
 // removeHolder deletes a holder. There may be thousands, so check session.leases before calling it.
@@ -302,9 +317,7 @@ type leaseChoice struct {
 func (t *Table) recallLeases(actions []Action, now time.Time, sid lcfs.SessionID, which leaseChoice,
 	patient bool) []Action {
 	for ino := range t.sessions[sid].leases {
-		d := t.dirs[ino]
-		i := slices.IndexFunc(d.holders, func(h leaseHolder) bool { return h.sid == sid })
-		switch h := &d.holders[i]; {
+		switch h := t.dirs[ino].findHolder(sid); {
 		case h.recalled || h.write && which.onlyRead:
 		case which.spare > 0:
 			which.spare--
@@ -323,16 +336,17 @@ func (t *Table) ReturnLeases(now time.Time, sid lcfs.SessionID, number uint64, d
 			dirs = []lcfs.Ino{lcfs.WholeVolume}
 		}
 	}
+	s := t.sessions[sid]
+	if s == nil {
+		return
+	}
 	for _, ino := range dirs {
-		if d, ok := t.disputes.lastAbout(now, ino); ok { // the waiting request gets its turn, however late the return
-			d.until = now.Add(d.length)
-			if s := t.sessions[sid]; s != nil && t.Writer(ino) != sid && !s.recalled[ino].IsZero() {
-				d.changed, d.cost = now, now.Sub(s.recalled[ino])
-			}
-			t.disputes.of[ino] = d
+		if _, has := s.leases[ino]; has {
+			t.disputes.noteReturn(now, ino, t.dirs[ino].findHolder(sid))
 		}
 		t.dropLease(ino, sid)
 	}
+	t.stopHoldIfDone(now, s)
 }
 
 // Claim replaces a session's directory leases with the ones that its hello claims. That voids

@@ -18,6 +18,9 @@ type Opens struct {
 	freed map[lcfs.Ino]struct{}
 }
 
+// maxExaminedOpens bounds the open inodes that the table examines for one grant.
+const maxExaminedOpens = 1 << 14
+
 // Opened is an inode that is held open, and the directory whose lease covers it.
 type Opened struct{ Ino, Dir lcfs.Ino }
 
@@ -90,6 +93,31 @@ func (o *Opens) Elsewhere(dir lcfs.Ino, sid lcfs.SessionID) bool {
 		others--
 	}
 	return others > 0
+}
+
+// listElsewhere returns the inodes under the lease on dir that other sessions hold open. ok is
+// false if these sessions have too many open inodes.
+func (o *Opens) listElsewhere(dir lcfs.Ino, sid lcfs.SessionID) (open []lcfs.Ino, ok bool) {
+	others := maps.Keys(o.dirs[dir])
+	if dir == lcfs.WholeVolume {
+		others = maps.Keys(o.by)
+	}
+	examined := 0
+	for other := range others {
+		if other == sid {
+			continue
+		}
+		if examined += o.Len(other); examined > maxExaminedOpens {
+			return nil, false
+		}
+		for ino, home := range o.by[other] {
+			if home == dir || dir == lcfs.WholeVolume {
+				open = append(open, ino)
+			}
+		}
+	}
+	slices.Sort(open)
+	return slices.Compact(open), true
 }
 
 // Held reports whether any session holds the inode open.

@@ -13,35 +13,6 @@ import (
 // fewReaders is the most other readers of a directory whose leases UpgradeLeases recalls.
 const fewReaders = 4
 
-// GiveLeases gives the gifts of EndAccess while the access is under way. The mount can then trust
-// the rows that the leader reads afterwards.
-func (t *Table) GiveLeases(now time.Time, v *Access, open func(lcfs.Ino, lcfs.SessionID) bool) []Action {
-	if v.alone || !t.acceptsGifts(now, v.sid) {
-		return nil
-	}
-	var given []lcfs.Ino
-	for _, ino := range v.dirs {
-		if t.canGrantLease(now, ino, v) && (!v.write || !t.paused && !open(ino, v.sid)) {
-			t.grantLease(ino, v.sid, v.write)
-			if t.earnsTenure(now, ino, v) {
-				t.beginTenure(now, ino, v.tenure)
-			}
-			given = append(given, ino)
-		}
-	}
-	if len(given) == 0 {
-		return nil
-	}
-	return []Action{{Kind: Grant, SID: v.sid, Dirs: given, Write: v.write, Length: v.tenure}}
-}
-
-// acceptsGifts reports whether a session may get leases on directories. A silent session gets none:
-// its sleep note must list all that it has.
-func (t *Table) acceptsGifts(now time.Time, sid lcfs.SessionID) bool {
-	s := t.sessions[sid]
-	return s != nil && s.hello && now.Sub(s.heard) < SilentLimit && t.alone == lcfs.SessionID{}
-}
-
 // OfferLeases gives an admitted session read leases on those of dirs that no other session changes
 // or has lately wanted. It recalls nothing. leased lists the dirs that the session's leases cover
 // now.
@@ -70,20 +41,14 @@ func (t *Table) OfferLeases(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino) 
 }
 
 func (t *Table) isFreeToRead(now time.Time, sid lcfs.SessionID, ino lcfs.Ino) bool {
-	if !t.Settled() || ino == lcfs.WholeVolume || t.isContested(now, sid, ino) {
+	if !t.Settled() || ino == lcfs.WholeVolume || t.disputes.isRepeated(now, ino) {
 		return false
 	}
 	if t.dirs[ino] == nil {
 		t.dirs[ino] = &directory{}
 		defer t.forgetDirIfUnused(ino)
 	}
-	return t.canGrantLease(now, ino, &Access{sid: sid})
-}
-
-// isContested reports whether another session than sid has lately caused a recall in a directory.
-func (t *Table) isContested(now time.Time, sid lcfs.SessionID, ino lcfs.Ino) bool {
-	d, ok := t.disputes.lastAbout(now, ino)
-	return ok && d.but != sid
+	return t.canGrantReadLease(now, ino, &Access{sid: sid})
 }
 
 // keepsLease reports whether the session has a lease on a directory that is not recalled.
@@ -95,15 +60,15 @@ func (s *session) keepsLease(ino lcfs.Ino) bool {
 
 // UpgradeLeases turns read leases of an admitted session into write leases, where only a few other
 // sessions read. It recalls their leases, and returns these directories as waiting; the caller may
-// try them again after each change of the table. open is as for EndAccess.
-func (t *Table) UpgradeLeases(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino,
-	open func(lcfs.Ino, lcfs.SessionID) bool) (waiting []lcfs.Ino, actions []Action) {
+// try them again after each change of the table.
+func (t *Table) UpgradeLeases(now time.Time, sid lcfs.SessionID,
+	dirs []lcfs.Ino) (waiting []lcfs.Ino, actions []Action) {
 	if !t.Settled() || !t.acceptsGifts(now, sid) || t.paused {
 		return nil, nil
 	}
-	free := &Access{sid: sid, write: true}
+	free := &Access{sid: sid, write: true, series: true}
 	for _, ino := range dirs {
-		if !t.sessions[sid].keepsLease(ino) || t.isContested(now, sid, ino) || open(ino, sid) {
+		if !t.sessions[sid].keepsLease(ino) || t.disputes.isRepeated(now, ino) || t.Opens.Elsewhere(ino, sid) {
 			continue
 		}
 		holders := t.dirs[ino].holders
@@ -118,7 +83,7 @@ func (t *Table) UpgradeLeases(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino
 			}
 		}
 	}
-	return waiting, append(actions, t.GiveLeases(now, free, open)...)
+	return waiting, append(actions, t.GiveLeases(now, free)...)
 }
 
 // canRecallCheaply reports whether the readers of a directory are few and awake.
@@ -135,9 +100,7 @@ func (t *Table) RecallUnused(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino)
 	}
 	for _, ino := range dirs {
 		if t.sessions[sid].keepsLease(ino) {
-			holders := t.dirs[ino].holders
-			own := slices.IndexFunc(holders, func(h leaseHolder) bool { return h.sid == sid })
-			actions = t.recallLease(actions, now, ino, &holders[own], true)
+			actions = t.recallLease(actions, now, ino, t.dirs[ino].findHolder(sid), true)
 		}
 	}
 	return actions

@@ -39,7 +39,10 @@ type Action struct {
 	Number uint64        // of the lease, if Dirs is lcfs.WholeVolume
 	Why    string        // of End, for the log
 	Turn   *Turn         // of BeginTurn and TurnOver
-	Length time.Duration // of a turn, or of the tenure of a Grant
+	Length time.Duration // of a turn, or of the hold that a Recall allows
+
+	Disputed bool       // of Grant: other sessions will probably want the leases soon
+	Open     []lcfs.Ino // of Grant: the inodes under its write leases that other sessions have open
 }
 
 type session struct {
@@ -50,8 +53,10 @@ type session struct {
 	locked time.Time // when a lock was last wanted that the session has, or may have
 	ending time.Time // time of the last End action; zero if there was none
 	sleepState
-	turnState
 	totalsEntry
+
+	turns []*Turn // in order of arrival
+	hold  hold
 
 	leases   map[lcfs.Ino]struct{}
 	recalled map[lcfs.Ino]time.Time // the leases that it has yet to return, with the time of the recall
@@ -79,6 +84,8 @@ func (t *Table) addSession(sid lcfs.SessionID, heard time.Time) *session {
 
 // Table holds one leader's knowledge of the sessions during its term.
 type Table struct {
+	Opens *Opens
+
 	sessions map[lcfs.SessionID]*session
 	sessionTotals
 	retry bool // see Retry
@@ -86,7 +93,7 @@ type Table struct {
 
 	dirs     map[lcfs.Ino]*directory
 	disputes disputes
-	tickets  uint64 // the last ticket of a turn
+	queues   queues
 
 	alone   lcfs.SessionID // the holder of the volume lease; zero if none
 	number  uint64         // of that lease
@@ -97,7 +104,8 @@ type Table struct {
 // unique because they include term.
 func New(now time.Time, term uint64, known []lcfs.SessionID) *Table {
 	t := &Table{sessions: map[lcfs.SessionID]*session{}, granted: term << 32, dirs: map[lcfs.Ino]*directory{},
-		disputes: disputes{of: map[lcfs.Ino]dispute{}}}
+		Opens: NewOpens(), disputes: disputes{of: map[lcfs.Ino]*dispute{}},
+		queues: queues{of: map[lcfs.Ino][]*Turn{}, stirred: map[lcfs.Ino]struct{}{}}}
 	t.found, t.outages = now, outages{epoch: now, graceUntil: map[int64]time.Time{}}
 	for _, sid := range known {
 		t.addSession(sid, now)
@@ -118,7 +126,7 @@ func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept boo
 		// granted by an earlier leader, and this leader has granted nothing yet
 		!s.hello && len(t.dirs) == 0 && t.granted&0xffffffff == 0)
 	t.outages.hearSession(now, s)
-	s.hello, t.retry = true, true
+	s.hello = true
 	since, recalled := s.recalled[lcfs.WholeVolume]
 	recalled = recalled && s.hasRecallDeadline(lcfs.WholeVolume)
 	t.dropLease(lcfs.WholeVolume, sid) // the grant or the return may have been lost
@@ -204,7 +212,7 @@ func (t *Table) ForgetSession(sid lcfs.SessionID) {
 		}
 	}
 	t.forgetSession(sid)
-	t.retry = true
+	t.noteLeaseChange(lcfs.WholeVolume) // the table may be settled now
 }
 
 func (t *Table) forgetSession(sid lcfs.SessionID) {
