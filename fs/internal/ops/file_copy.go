@@ -17,7 +17,10 @@ const (
 	// A copy of at most this many bytes from a file with uncommitted data is left to the kernel: to
 	// read and write them is faster than to wait for the commit.
 	littleDirty = 1 << 20
-	copyTries   = 10 // tries while other mounts remove the source's chunks
+	// The same for a smaller file without a write lease, if the target has one: to share its extents,
+	// the copy would have to bypass the journal.
+	littleForeign = 32 << 10
+	copyTries     = 10 // tries while other mounts remove the source's chunks
 )
 
 // Source is a file whose bytes Copy shares.
@@ -57,6 +60,8 @@ func (v *Volume) Copy(ctx context.Context, from Source, off int64, to File, at, 
 		return fail(lcfs.Invalid)
 	case c.isFromLiveVolume() && c.src.Len <= littleDirty && v.data.PendingBytes(from.Ino) > 0:
 		return fail(lcfs.Unsupported)
+	case c.isSmallAndForeign(ctx):
+		return fail(lcfs.Unsupported)
 	}
 	if err := to.Heard.Write(); err != nil {
 		return 0, err
@@ -89,6 +94,17 @@ func (v *Volume) Copy(ctx context.Context, from Source, off int64, to File, at, 
 }
 
 func (c *rangeCopy) isFromLiveVolume() bool { return c.from.Extents == nil }
+
+// isSmallAndForeign reports whether the source is a live file below littleForeign, and only the
+// target has a write lease.
+func (c *rangeCopy) isSmallAndForeign(ctx context.Context) bool {
+	db := c.v.db
+	if !c.isFromLiveVolume() || !db.Owns(c.to.Ino) || db.Owns(c.from.Ino) {
+		return false
+	}
+	rec, err := ReadRecord(ctx, db.Peek, c.from.Ino)
+	return err == nil && c.src.Off < rec.Size && rec.Size < littleForeign
+}
 
 // liveExtents is Source.Extents for the live volume.
 func (v *Volume) liveExtents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) (list []meta.Extent, size int64,

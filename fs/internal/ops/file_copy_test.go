@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"time"
 
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -197,4 +199,19 @@ func TestCopyUncommitted(t *testing.T) {
 		_, err := m.Copy(bg, ops.Source{Ino: a.Ino, FID: a.FID}, 0, b, 0, 1)
 		wantKind(t, "copy of a byte that is not committed", err, lcfs.Unsupported)
 	})
+}
+
+// Sharing the extents of a file without a write lease takes two commits. A small file is cheaper to
+// read and write.
+func TestCopyOfSmallForeignFile(t *testing.T) {
+	w := newWorld(t).withData(t)
+	m := w.mount(t, false)
+	small, large := m.createWithBytesAt(t, "small", 32<<10-1, 0), m.createWithBytesAt(t, "large", 32<<10, 0)
+	own := m.create(t, root, "own", meta.TypeDir|0o755)
+	m.conn.SetTrust(time.Hour)
+	m.names.Grant([]lcfs.Ino{own}, true, metadata.Terms{})
+	to := m.openFile(t, m.create(t, own, "copy", meta.TypeFile|0o644))
+	_, err := m.Copy(bg, ops.Source{Ino: small.Ino, FID: small.FID}, 0, to, 0, 1<<20)
+	wantKind(t, "copying the small file", err, lcfs.Unsupported)
+	m.copy(t, large, 0, to, 0, 1<<20)
 }
