@@ -45,8 +45,9 @@ func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
 	return &filesystem{vol: t.live, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault, cutOff: c,
 		latest: latestPins{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options), trust: cfg.Trust,
 		checkHealth: cfg.CheckHealth, flushAll: cfg.Flush,
-		files: files{vol: t.live, handles: h, locks: l, syncer: newMappingSyncer(dir, h)},
-		dirs:  dirs{vol: t.live, trees: t, handles: h, places: newDirPlaces(), cutOff: c}, fileLocks: l}
+		files: files{vol: t.live, handles: h, locks: l, syncer: newMappingSyncer(dir, h),
+			openRetries: t.live.NewOpenRetries()},
+		dirs: dirs{vol: t.live, trees: t, handles: h, places: newDirPlaces(), cutOff: c}, fileLocks: l}
 }
 
 // noReply is the status of requests that the kernel does not wait for.
@@ -194,10 +195,12 @@ func (fs *filesystem) runOperation(r *request, op string) error {
 	}
 	fs.awaitClosesBeforeChange(r)
 	do := fs.handlerFor(r.opcode, r.ino())
-	if fs.dirSync && !snapshotfs.IsNode(r.ino()) {
-		return fs.runDurably(r, op, do)
-	}
-	return do(fs, r)
+	return fs.runWithOpenRetry(r, func() error {
+		if fs.dirSync && !snapshotfs.IsNode(r.ino()) {
+			return fs.runDurably(r, op, do)
+		}
+		return do(fs, r)
+	})
 }
 
 // addToTally adds a request to the tally: the bytes read or written, or a failure with EIO.

@@ -20,7 +20,9 @@ type files struct {
 	locks   *fileLocks
 	syncer  *mappingSyncer
 
-	creators creators
+	creators    creators
+	lookupDirs  lookupDirs
+	openRetries *ops.OpenRetries
 }
 
 func (f *files) create(r *request) error {
