@@ -17,7 +17,8 @@ import (
 
 const farRoundTrip = 40 * time.Millisecond
 
-// rival is a mount that has the file a/file open, so that no other mount gets a write lease on a.
+// rival is a mount that has the file a/file open, so that only a series of changes gets another
+// mount the write lease on a.
 type rival struct {
 	*mount
 	a, b           lcfs.Ino
@@ -118,15 +119,10 @@ func (r *rival) keepBusy(s *simulation, work func(*rival) error) (stop func() ti
 	}
 }
 
-// disputeDir has two mounts take a directory from one another, until the leader gives no lease on
-// it for many seconds.
+// disputeDir has one mount take a directory from another one.
 func disputeDir(s *simulation, dir lcfs.Ino, reader, writer *rival) {
-	time.Sleep(time.Minute) // the leader forgets earlier disputes
-	for i := range 6 {
-		time.Sleep(300 * time.Millisecond << i)
-		_, _, err := reader.files.List(bg, dir)
-		must(s.T, errors.Join(err, writer.createNamed(dir, writer.newName())))
-	}
+	_, _, err := reader.files.List(bg, dir)
+	must(s.T, errors.Join(err, writer.createNamed(dir, writer.newName())))
 }
 
 // TestTurns has a far mount use inodes that a near mount changes without a break.
@@ -181,8 +177,8 @@ func TestTurnIsReleased(t *testing.T) {
 	})
 }
 
-// TestDeathInTurn has a far mount lose its power during its turn. The near mount waits for the end
-// of the turn, not for that of the session.
+// TestDeathInTurn has a far mount lose its power during its turn, which has come with a lease. The
+// near mount waits for the end of the session, and no longer.
 func TestDeathInTurn(t *testing.T) {
 	withRivals(t, func(s *simulation, near, far *rival) {
 		var working sync.WaitGroup
@@ -193,12 +189,13 @@ func TestDeathInTurn(t *testing.T) {
 			}
 		})
 		for range 1000 {
+			time.Sleep(time.Millisecond)
 			began := time.Now()
 			blocked := time.AfterFunc(farRoundTrip/2, func() { far.kill(true) })
 			must(s.T, near.setXattr())
 			if !blocked.Stop() {
 				s.Logf("the near mount waits for %v", time.Since(began))
-				if time.Since(began) > 5*time.Second {
+				if time.Since(began) > 11*time.Second {
 					s.Error("the turn does not end")
 				}
 				return
@@ -224,6 +221,7 @@ func TestNewLeaderInTurn(t *testing.T) {
 				s.Error("the far mount gets no turn")
 				break
 			}
+			time.Sleep(time.Millisecond)
 			blocked := time.AfterFunc(farRoundTrip, func() {
 				s.masters[0].kill(false, 0)
 				s.masters[0].start()
@@ -239,9 +237,9 @@ func TestNewLeaderInTurn(t *testing.T) {
 	})
 }
 
-// TestTenure has two far mounts create files in one directory. Without leases, a file costs three
+// TestFarSeries has two far mounts create files in one directory. Without leases, a file costs three
 // round trips or more.
-func TestTenure(t *testing.T) {
+func TestFarSeries(t *testing.T) {
 	withRivals(t, func(s *simulation, _, far *rival) {
 		const files = 100
 		rivals := []*rival{far, newRival(s, "10.0.3.3", farRoundTrip)}

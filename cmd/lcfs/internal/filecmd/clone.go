@@ -23,9 +23,9 @@ func cloneCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "clone DIR NEW", Short: "Copy a directory without copying its bytes",
 		Long: `Copies a directory tree to NEW in the same mount. Source and copy share their bytes until one of them
-is written to, so the copy takes no space of its own. The copy keeps names, hard links, times, modes, access control
-lists and other attributes. It keeps owners if you may give files away. 'cp -a' does the same, but takes longer. DIR
-can be in a snapshot.
+is written to, so only files below 32 KiB may take space of their own. The copy keeps names, hard links, times, modes,
+access control lists and other attributes. It keeps owners if you may give files away. 'cp -a' does the same, but
+takes longer. DIR can be in a snapshot.
 
 NEW appears only when the copy is complete. Until then the copy is called .NEW.unfinished-…. If the command is killed,
 the unfinished copy stays until the next 'lcfs clone' to NEW removes it.`,

@@ -1,0 +1,57 @@
+package master
+
+import (
+	"testing"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/wire"
+)
+
+// startRivals returns two mounts of a formatted volume. Both return each lease at once.
+func startRivals(t *testing.T) (first, second *fakeMount) {
+	m, _ := startNew(t, testConfig(t))
+	first, second = newMount(t, m), newMount(t, m)
+	first.connect(&wire.Hello{})
+	first.format()
+	second.connect(&wire.Hello{})
+	first.connect(&wire.Hello{Acked: first.seq}) // gives up the volume lease
+	return first, second
+}
+
+func nextVersionOf(n meta.Inode) *wire.Command {
+	n.V++
+	return commit(&meta.Commit{Inodes: []meta.Inode{n}})
+}
+
+func TestStaleCommitMissesLog(t *testing.T) { inVirtualTime(t, testStaleCommitMissesLog) }
+
+func testStaleCommitMissesLog(t *testing.T) {
+	first, second := startRivals(t)
+	root, _ := first.inode(lcfs.RootIno)
+	applied := nextVersionOf(root)
+	first.must(applied)
+	time.Sleep(time.Millisecond) // the leases go back
+	d := second.do(nextVersionOf(root))
+	if r := d.GetResult(); d.Kind != uint32(lcfs.Conflict) || r.V != 0 || len(r.GetRows().GetInodes()) != 1 {
+		t.Errorf("a commit from an old record gets %v", d)
+	}
+	if d := first.repeat(applied); d.Kind != 0 {
+		t.Errorf("the repetition of the applied commit gets %v", d)
+	}
+}
+
+// TestUnusedTurnEnds has a mount take a turn, and neither commit nor release it.
+func TestUnusedTurnEnds(t *testing.T) { inVirtualTime(t, testUnusedTurnEnds) }
+
+func testUnusedTurnEnds(t *testing.T) {
+	first, second := startRivals(t)
+	inodes := []uint64{uint64(lcfs.RootIno)}
+	first.get(&wire.Get{Inodes: inodes, Firm: &wire.FirmTurn{Number: 1, Millis: 300}})
+	began := time.Now()
+	second.get(&wire.Get{Inodes: inodes, Firm: &wire.FirmTurn{Number: 1, Millis: 300}})
+	if waited := time.Since(began); waited < 200*time.Millisecond || waited > time.Second {
+		t.Errorf("the next turn begins after %v", waited)
+	}
+}
