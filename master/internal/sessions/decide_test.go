@@ -75,7 +75,7 @@ func applyEvent(t *Table, now time.Time, sid lcfs.SessionID, event int, dirs []l
 		if v == nil {
 			return recalls
 		}
-		return t.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
+		return t.EndAccess(now, v, true)
 	case event == 7 && known:
 		t.ReturnLeases(now, sid, t.number, dirs)
 	case event == 8:

@@ -1,6 +1,8 @@
 package sessions
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -10,11 +12,10 @@ import (
 // This file adds turns and prefetches to the model of model_test.go.
 
 type modelTurn struct {
-	ask message
-	end time.Time // zero while the turn waits
+	ask   message
+	began time.Time
+	end   time.Time // zero while the turn waits
 }
-
-func noOpenFiles(lcfs.Ino, lcfs.SessionID) bool { return false }
 
 // leadAtDistance handles the requests for turns and prefetches, and reports whether the leader is
 // done with ask.
@@ -27,7 +28,7 @@ func (w *world) leadAtDistance(m *node, ask *message) bool {
 		w.tell(w.table.RecallUnused(w.now, m.sid, dirs))
 	case "upgrade":
 		writer := w.table.Writer(ask.dir)
-		_, actions := w.table.UpgradeLeases(w.now, m.sid, dirs, noOpenFiles)
+		_, actions := w.table.UpgradeLeases(w.now, m.sid, dirs)
 		if w.tell(actions); len(actions) > 0 && writer != (lcfs.SessionID{}) {
 			w.t.Fatalf("an upgrade beside a write lease causes %+v", actions)
 		}
@@ -50,23 +51,24 @@ func (w *world) leadAtDistance(m *node, ask *message) bool {
 // queueTurn queues a turn on one directory, or on two as for a rename.
 func (w *world) queueTurn(m *node, ask message) {
 	dirs := []lcfs.Ino{ask.dir, ask.dir%3 + 1}[:1+w.rnd.IntN(2)]
-	u, actions := w.table.QueueTurn(w.now, m.sid, TurnRequest{Inodes: dirs, Dirs: dirs, Write: ask.write,
-		Firm: time.Duration(w.rnd.IntN(4)) * time.Second})
+	u := w.table.QueueTurn(w.now, m.sid, TurnRequest{Inodes: dirs, Dirs: dirs, Write: ask.write,
+		Firm: true, Length: time.Duration(w.rnd.IntN(4)) * time.Second})
 	if u == nil {
 		m.up = append(m.up, ask)
 	} else {
 		w.turns[u] = &modelTurn{ask: ask}
 	}
-	w.tell(actions)
+	w.tell(nil)
 }
 
 func (w *world) beginTurn(m *node, a Action) {
 	turn := w.turns[a.Turn]
+	turn.began = w.now
 	turn.end, turn.ask.turn, turn.ask.kind = w.now.Add(a.Length), a.Turn, "get"
 	if turn.ask.write {
 		turn.ask.kind = "alone"
 	}
-	if a.Turn.Firm > 0 {
+	if a.Turn.Firm {
 		w.firm++
 	}
 	m.up = append(m.up, turn.ask)
@@ -76,8 +78,8 @@ func (w *world) beginTurn(m *node, a Action) {
 // lease a mount has no rivals, so its turn need not outlast that lease.
 func (w *world) checkTurnsHold(v visit) {
 	for u := range w.turns {
-		if u.Firm > 0 && u.hasBegun() && u.access.sid != v.sid && slices.Contains(u.Inodes, v.ask.dir) &&
-			u.began.Sub(v.commit.began) < maxTurn && !u.access.alone && !v.alone {
+		if u.Firm && u.hasBegun() && u.access.sid != v.sid && slices.Contains(u.Inodes, v.ask.dir) &&
+			w.turns[u].began.Sub(v.commit.began) < maxHold && !u.access.alone && !v.alone {
 			w.t.Fatalf("directory %d changes in the firm turn of another mount", v.ask.dir)
 		}
 	}
@@ -95,13 +97,14 @@ func (w *world) expireTurns() {
 			return
 		}
 	}
-	if len(w.turns) > 0 && len(w.visits) == 0 {
+	if len(w.turns) > 0 && len(w.visits) == 0 && w.table.are[owing] == 0 {
 		w.t.Fatal("all turns wait")
 	}
 }
 
 func (w *world) endTurns(which func(*Turn) bool) {
-	for _, u := range w.table.turnsIn([]lcfs.Ino{lcfs.WholeVolume, 1, 2, 3}) {
+	byTicket := func(a, b *Turn) int { return cmp.Compare(a.ticket, b.ticket) }
+	for _, u := range slices.SortedFunc(maps.Keys(w.turns), byTicket) {
 		if which(u) {
 			w.tell(w.table.EndTurn(w.now, u))
 		}

@@ -86,7 +86,7 @@ type message struct {
 }
 
 func (w *world) tell(actions []Action) {
-	for _, a := range actions {
+	for _, a := range append(actions, w.table.AdvanceQueues(w.now)...) {
 		for _, m := range w.mounts {
 			if m.sid != a.SID {
 				continue
@@ -126,6 +126,7 @@ func (w *world) lead(m *node) {
 	m.up = m.up[1:]
 	if ask.kind == "returned" {
 		w.table.ReturnLeases(w.now, m.sid, ask.number, ask.leases)
+		defer w.tell(nil)
 		for _, dir := range ask.leases {
 			delete(w.wanted, [2]uint64{uint64(m.sid[0]), uint64(dir)})
 		}
@@ -151,15 +152,15 @@ func (w *world) lead(m *node) {
 func (w *world) beginAccess(m *node, ask message) *Access {
 	dirs := []lcfs.Ino{ask.dir}
 	if ask.kind == "commit" || ask.kind == "journal" {
-		v, actions := w.table.BeginCommit(w.now, m.sid, w.rnd.Uint64(), commitOn(ask.dir), dirs)
+		v, actions := w.table.BeginCommit(w.now, m.sid, w.rnd.Uint64(), commitOn(ask.dir, ask.dir), dirs)
 		if w.tell(actions); v != nil && w.rnd.IntN(4) == 0 {
-			v.AskForTenure(maxTenure)
+			v.ContinueSeries()
 		}
 		return v
 	}
 	v, actions := w.table.BeginAccess(w.now, m.sid, ask.kind == "alone", dirs)
 	if w.tell(actions); v != nil {
-		w.tell(w.table.GiveLeases(w.now, v, noOpenFiles))
+		w.tell(w.table.GiveLeases(w.now, v))
 	}
 	return v
 }
@@ -184,7 +185,7 @@ func (w *world) finish(i int) {
 		answer.value, answer.grants = v.rows.value, v.rows.grants
 	}
 	v.from.down = append(v.from.down, answer)
-	w.tell(w.table.EndAccess(w.now, v.Access, ok, noOpenFiles))
+	w.tell(w.table.EndAccess(w.now, v.Access, ok))
 }
 
 // hear has a mount take its next message.
@@ -252,7 +253,7 @@ func (w *world) comeAndGo(m *node) {
 	case m.asked == nil && m.retry == 0 && len(m.up)+len(m.down)+len(m.journal)+len(m.returning) == 0 &&
 		!slices.ContainsFunc(w.visits, func(v visit) bool { return v.from == m }):
 		w.table.ForgetSession(m.sid)
-		w.endTurns(func(u *Turn) bool { return u.access.sid == m.sid })
+		w.endTurns(func(u *Turn) bool { return u.session.sid == m.sid })
 		m.begin()
 		m.there = false
 		for lease := range w.wanted {

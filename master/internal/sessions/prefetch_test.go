@@ -1,6 +1,7 @@
 package sessions
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,11 +14,12 @@ import (
 // guessTable is a table in which session a guesses that it will need directory 1.
 type guessTable struct {
 	*Table
-	now  time.Time
-	open bool // another session has a file open
+	now time.Time
 }
 
 var guessedDirs = []lcfs.Ino{1}
+
+const repeatedDispute = "b:reads c:writes b:returns b:reads c:writes b:returns"
 
 func newGuessTable() *guessTable {
 	g := &guessTable{now: time.Unix(1000, 0)}
@@ -30,7 +32,7 @@ func newGuessTable() *guessTable {
 	return g
 }
 
-func (g *guessTable) isOpen(lcfs.Ino, lcfs.SessionID) bool { return g.open }
+func (g *guessTable) copyDispute() dispute { return *cmp.Or(g.disputes.of[1], &dispute{}) }
 
 // playEvents plays events of the form SESSIONS:EVENT.
 func (g *guessTable) playEvents(events string) {
@@ -46,20 +48,20 @@ func (g *guessTable) playEvent(who lcfs.SessionID, what string) {
 	switch what {
 	case "reads", "writes":
 		if v, _ := g.BeginAccess(g.now, who, what == "writes", guessedDirs); v != nil {
-			g.EndAccess(g.now, v, true, g.isOpen)
+			g.EndAccess(g.now, v, true)
 		}
 	case "reading", "writing":
 		g.BeginAccess(g.now, who, what == "writing", guessedDirs)
 	case "returns":
 		g.ReturnLeases(g.now, who, 0, guessedDirs)
 	case "upgrades":
-		g.UpgradeLeases(g.now, who, guessedDirs, g.isOpen)
+		g.UpgradeLeases(g.now, who, guessedDirs)
 	case "unused":
 		g.RecallUnused(g.now, who, guessedDirs)
 	case "waits":
-		g.now = g.now.Add(disputeMemory * disputeMin / 4 * 3)
+		g.now = g.now.Add(disputeTime / 4 * 3)
 	case "opens":
-		g.open = true
+		g.Opens.Add(who, Opened{Ino: 5, Dir: 1})
 	case "silent":
 		g.sessions[who].heard = g.now.Add(-SilentLimit)
 	case "unheard":
@@ -77,7 +79,7 @@ func checkGuesses(t *testing.T, guess func(*guessTable) ([]lcfs.Ino, []Action), 
 	for events, want := range outcomes {
 		g := newGuessTable()
 		g.playEvents(events)
-		before := g.disputes.of[1]
+		before := g.copyDispute()
 		dirs, actions := guess(g)
 		var got []string
 		if slices.Contains(dirs, 1) {
@@ -93,7 +95,7 @@ func checkGuesses(t *testing.T, guess func(*guessTable) ([]lcfs.Ino, []Action), 
 		if strings.Join(got, " ") != want {
 			t.Errorf("after %q: %q, want %q", events, got, want)
 		}
-		if g.disputes.of[1] != before {
+		if g.copyDispute() != before {
 			t.Errorf("after %q, the guess begins a dispute", events)
 		}
 	}
@@ -114,9 +116,9 @@ func TestOfferLeases(t *testing.T) {
 			"z:unheard":         "",
 			"a:reads a:unused":  "",
 
-			"b:reads a:writes b:returns":                 "listed a:read",
-			"b:reads c:writes b:returns a:waits":         "",
-			"b:reads c:writes b:returns a:waits a:waits": "listed a:read",
+			"b:reads a:writes b:returns":         "listed a:read",
+			repeatedDispute + " a:waits":         "",
+			repeatedDispute + " a:waits a:waits": "listed a:read",
 		})
 }
 
@@ -133,7 +135,7 @@ func TestOfferedLeasesAreBounded(t *testing.T) {
 
 func TestUpgradeLeases(t *testing.T) {
 	checkGuesses(t, func(g *guessTable) ([]lcfs.Ino, []Action) {
-		return g.UpgradeLeases(g.now, sid("a"), []lcfs.Ino{1, 1}, g.isOpen)
+		return g.UpgradeLeases(g.now, sid("a"), []lcfs.Ino{1, 1})
 	}, map[string]string{
 		"a:reads":             "a:write",
 		"abcde:reads":         "listed b:recall c:recall d:recall e:recall",
@@ -151,9 +153,9 @@ func TestUpgradeLeases(t *testing.T) {
 		"a:reads a:silent":    "",
 		"a:reads z:unheard":   "",
 
-		"ab:reads a:upgrades b:returns":              "a:write",
-		"ab:reads a:upgrades b:opens b:returns":      "",
-		"b:reads c:writes b:returns a:waits a:reads": "",
+		"ab:reads a:upgrades b:returns":         "a:write",
+		"ab:reads a:upgrades b:opens b:returns": "",
+		repeatedDispute + " a:waits a:reads":    "",
 	})
 }
 

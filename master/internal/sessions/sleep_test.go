@@ -22,7 +22,7 @@ func newSleeperTable(silent time.Duration) (*Table, time.Time) {
 	}
 	for dir, write := range map[lcfs.Ino]bool{1: false, 2: true} {
 		v, _ := t.BeginAccess(now, sleeper, write, []lcfs.Ino{dir})
-		t.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
+		t.EndAccess(now, v, true)
 	}
 	for past := time.Second; past < silent; past += time.Second {
 		t.RecordKeepAlive(now.Add(past), worker, false)
@@ -114,7 +114,7 @@ func TestNoGiftAsleep(t *testing.T) {
 	expectActions(t, tab, now, Sleep)
 	tab.BeginSleep(now, sleeper)
 	tab.FinishSleep(now, sleeper, true)
-	if gifts := tab.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false }); len(gifts) > 0 ||
+	if gifts := tab.EndAccess(now, v, true); len(gifts) > 0 ||
 		!canAccess(tab, now, true, 3) {
 		t.Errorf("a session that sleeps gets leases: %+v", gifts)
 	}

@@ -92,7 +92,7 @@ func playEvent(tab *Table, now time.Time, event string, who lcfs.SessionID, leas
 	case "reads", "writes":
 		var visit *Access
 		if visit, actions = tab.BeginAccess(now, who, event == "writes", []lcfs.Ino{1}); visit != nil {
-			tab.EndAccess(now, visit, false, nil)
+			tab.EndAccess(now, visit, false)
 		}
 		got = append(got, fmt.Sprint(visit != nil))
 	case "ended":
@@ -396,15 +396,14 @@ func TestNoLeaseBesideOldRequests(t *testing.T) {
 	tab.Hello(now, b, 0)
 	tab.Claim(now, b, nil)
 	tab.ReturnLeases(now, a, grant[0].Number, nil)
-	nowhere := func(lcfs.Ino, lcfs.SessionID) bool { return false }
 	read := func() []Action {
 		visit, _ := tab.BeginAccess(now, b, false, []lcfs.Ino{7})
-		return tab.EndAccess(now, visit, true, nowhere)
+		return tab.EndAccess(now, visit, true)
 	}
 	if gifts := read(); len(gifts) > 0 {
 		t.Errorf("granted: %+v", gifts)
 	}
-	tab.EndAccess(now, change, true, nowhere)
+	tab.EndAccess(now, change, true)
 	if gifts := read(); len(gifts) != 1 {
 		t.Errorf("granted afterwards: %+v", gifts)
 	}
@@ -471,7 +470,7 @@ func TestWholeTreeAtOnce(t *testing.T) {
 			tab.ReturnLeases(now, maker, 0, recalls[0].Dirs)
 			visit, recalls = tab.BeginAccess(now, reader, false, []lcfs.Ino{l.Dir})
 		}
-		tab.EndAccess(now, visit, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
+		tab.EndAccess(now, visit, true)
 	}
 	if waits != several {
 		t.Errorf("waited %d times for leases, want %d", waits, several)
@@ -487,7 +486,7 @@ func TestReturningLease(t *testing.T) {
 	tab.Claim(now, sid, []Lease{{Dir: 7, Returning: true}})
 	change := func() []Action {
 		visit, _ := tab.BeginAccess(now, sid, true, []lcfs.Ino{7})
-		return tab.EndAccess(now, visit, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
+		return tab.EndAccess(now, visit, true)
 	}
 	if gifts := change(); len(gifts) > 0 {
 		t.Errorf("given while another is on its way back: %+v", gifts)
@@ -507,6 +506,7 @@ func TestReaderGivesWay(t *testing.T) {
 	tab.Hello(now, reader, 0)
 	tab.Claim(now, writer, []Lease{{Dir: 7, Write: true}})
 	tab.Claim(now, reader, nil)
+	tab.Opens.Add(reader, Opened{Ino: 8, Dir: 7})
 	try := func(who, other lcfs.SessionID, write bool) bool {
 		visit, recalls := tab.BeginAccess(now, who, write, []lcfs.Ino{7})
 		if visit == nil {
@@ -516,7 +516,7 @@ func TestReaderGivesWay(t *testing.T) {
 			}
 			return false
 		}
-		tab.EndAccess(now, visit, true, func(lcfs.Ino, lcfs.SessionID) bool { return true })
+		tab.EndAccess(now, visit, true)
 		return true
 	}
 	changes := 0
