@@ -115,7 +115,7 @@ var revealingProbes = []string{
 	`get{list{ino:$DIR inodes:true subdirs:true}}`, `get{windows{ino:$FILE}}`, `get{window_lists{ino:$FILE}}`,
 	`get{window_lists{ino:$FILE from:1}}`, `get{xattrs:$FILE}`, `get{chunks:$CHUNK}`,
 	`get{inodes:$FILE alone:true series:true upkeep:true firm{number:1 millis:1 wide:true}}`,
-	`get{since{dir:$DIR version:1 limit:99 index:1}}`,
+	`get{since{dir:$DIR version:1 limit:99 index:1} hold_millis:1}`,
 	`get{snapshot:$SNAPSHOT inodes:$FILE}`, `get{snapshot:$SNAPSHOT list{ino:$DIR inodes:true}}`,
 	`get{snapshot:$SNAPSHOT names{parent:$DIR name:"f"}}`, `get{snapshot:$SNAPSHOT windows{ino:$FILE}}`,
 	`get{snapshot:$SNAPSHOT window_lists{ino:$FILE}}`, `get{snapshot:$SNAPSHOT xattrs:$FILE}`,

@@ -4,9 +4,9 @@ const leasesAhead = "master/internal/sessions/prefetch.go"
 
 // treePlants are bugs in the prefetch of trees and leases, for TestSimTrees.
 var treePlants = []plant{
-	{"tree: a lease vouches for rows from before its grant", "fs/internal/metadata/leases.go",
-		"n.grants >= l.number",
-		"(n.grants >= l.number || PLANTED && n.grants != 0)"},
+	{"tree: a lease vouches for rows from before its grant", "fs/internal/metadata/leases_former.go",
+		"grants >= p.number",
+		"(grants >= p.number || PLANTED && grants != 0)"},
 	{"tree: a read lease is offered beside a writer", leasesAhead,
 		"t.isFreeToRead(now, sid, ino) {",
 		"(t.isFreeToRead(now, sid, ino) || PLANTED && t.Writer(ino) != lcfs.SessionID{}) {"},
@@ -16,11 +16,11 @@ var treePlants = []plant{
 			"actions = append(actions, Action{Kind: Grant, SID: sid, Dirs: []lcfs.Ino{ino}, Write: true}); continue }\n" +
 			"waiting = append(waiting, ino)\n"},
 	{"tree: an unused lease ends without a recall", leasesAhead,
-		"actions = t.recallLease(actions, now, ino, &holders[own], true)",
-		"if PLANTED { t.dropLease(ino, sid); continue }\nactions = t.recallLease(actions, now, ino, &holders[own], true)"},
+		"actions = t.recallLease(actions, now, ino, t.dirs[ino].findHolder(sid), true)",
+		"if PLANTED { t.dropLease(ino, sid); continue }\n" +
+			"actions = t.recallLease(actions, now, ino, t.dirs[ino].findHolder(sid), true)"},
 	{"tree: a lease is upgraded beside open files", leasesAhead,
-		"free := &Access{sid: sid, write: true}",
-		"if PLANTED { open = func(lcfs.Ino, lcfs.SessionID) bool { return false } }\nfree := &Access{sid: sid, write: true}"},
+		"|| t.Opens.Elsewhere(ino, sid) {", "|| t.Opens.Elsewhere(ino, sid) && !PLANTED {"},
 	{"tree: a prefetch recalls write leases", "master/internal/mounts/lease.go",
 		"if g.IfFree {",
 		"if g.IfFree && !PLANTED {"},

@@ -237,8 +237,8 @@ func TestNewLeaderInTurn(t *testing.T) {
 	})
 }
 
-// TestFarSeries has two far mounts create files in one directory. Without leases, a file costs three
-// round trips or more.
+// TestFarSeries has two far mounts create files in one directory. Without leases, a file costs
+// three round trips or more.
 func TestFarSeries(t *testing.T) {
 	withRivals(t, func(s *simulation, _, far *rival) {
 		const files = 100

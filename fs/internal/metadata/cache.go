@@ -289,23 +289,30 @@ func (c *cache) installInode(rec meta.Inode, at, grants uint64, own *Node) error
 		n = &Node{}
 		c.nodes[rec.Ino] = n
 	}
+	c.replaceNode(n, rec, Node{sums: sums, key: k, checked: checked, kept: at, grants: grants})
+	return nil
+}
+
+// replaceNode replaces a node with one for a new record, which inherits its windows and names.
+func (c *cache) replaceNode(n *Node, rec meta.Inode, next Node) {
 	before := cmp.Or(n.cachedWindows(), c.savedWindows[rec.Ino])
-	delete(c.savedWindows, rec.Ino)
 	names := cmp.Or(n.cachedNames(), c.savedNames[rec.Ino])
+	delete(c.savedWindows, rec.Ino)
 	delete(c.savedNames, rec.Ino)
-	*n = Node{sums: sums, key: k, told: rec.V, toldAt: c.clock, checked: checked, kept: at, busy: n.busy, used: true,
-		grants: grants, arrived: c.advanceClock(), wide: n.isLargeDir(), vast: n.vast, place: n.place}
+	next.told, next.toldAt, next.used = rec.V, c.clock, true
+	next.arrived = c.advanceClock()
+	next.busy, next.wide, next.vast, next.place = n.busy, n.isLargeDir(), n.vast, n.place
+	*n = next
 	n.setRecord(rec)
 	c.noteRead(n)
-	if none := (seal.Digest{}); sums.Rows == none { // an inode without rows needs no fetch
+	if none := (seal.Digest{}); n.sums.Rows == none { // an inode without rows needs no fetch
 		n.complete, n.listed, n.vast = true, true, false
 	}
 	n.inheritWindows(before)
 	n.inheritNames(names)
-	if none := (seal.Digest{}); sums.Xattrs == none {
+	if none := (seal.Digest{}); n.sums.Xattrs == none {
 		n.xattrs = map[string]xattr{}
 	}
-	return nil
 }
 
 // markMissingInodesGone marks the inodes as gone that were requested and are missing from the

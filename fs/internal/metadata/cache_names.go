@@ -23,7 +23,9 @@ type earlierNames struct {
 // It returns nil if there are none. n may be nil.
 func (n *Node) cachedNames() *earlierNames {
 	switch {
-	case n == nil || n.gone || n.loose || !n.Rec.IsDir():
+	case n == nil || n.gone || !n.Rec.IsDir():
+		return nil
+	case n.loose:
 		return nil
 	case n.complete:
 	case n.earlier != nil || len(n.names) == 0:
@@ -86,7 +88,8 @@ func decryptNameChanges(k rowKeys, dir lcfs.Ino, fid lcfs.FID, removed, added []
 // in its record. Only the rows that were really written do. It reports whether they did.
 func (n *Node) updateNames(c *nameChanges) bool {
 	digest := n.earlier.digest
-	if digest.Add(c.sum); digest != n.sums.Rows {
+	digest.Add(c.sum)
+	if digest != n.sums.Rows {
 		return false
 	}
 	n.installNames(n.earlier)
@@ -105,7 +108,8 @@ func (n *Node) applyNameChanges(c *nameChanges) {
 		if n.names[name].Ino == 0 {
 			n.entries++
 		}
-		if n.names[name] = e; n.sieve != nil {
+		n.names[name] = e
+		if n.sieve != nil {
 			n.sieve.add(name)
 		}
 	}

@@ -262,8 +262,7 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	defer tx.projects.claim.End()
-	defer v.releaseTurn(&tx.contest)
-	defer tx.endLosingNames()
+	defer tx.releaseClaims()
 	v.evictToMemoryLimit()
 	if tx.begin == 0 {
 		// a change may be built from old rows, because it names their versions
@@ -327,6 +326,12 @@ func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	return err
 }
 
+// releaseClaims gives up the turn and the marks that a Tx has taken on its way.
+func (tx *Tx) releaseClaims() {
+	tx.endLosingNames()
+	tx.v.releaseTurn(&tx.contest)
+}
+
 // noteChange counts the change that a Tx has made for a program.
 func (tx *Tx) noteChange() {
 	if !tx.bytes {
@@ -339,7 +344,8 @@ func (tx *Tx) noteChange() {
 func (v *DB) commitAlone(ctx context.Context, tx *Tx) error {
 	began := time.Now()
 	err := v.journal.sendAlone(ctx, tx.b)
-	if v.series.noteWait(began); err == nil && ctx.Value(upkeepKey{}) == nil {
+	v.series.noteWait(began)
+	if err == nil && ctx.Value(upkeepKey{}) == nil {
 		tx.noteChange()
 	}
 	if err != nil && tx.held != 0 {

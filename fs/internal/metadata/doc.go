@@ -41,9 +41,9 @@
 // The mount trusts a record that it read after a certain moment: the grant of the lease, or in
 // through mode the start of the operation. cache.clock counts moments. An answer also says which
 // grants preceded it, so the mount trusts rows that come with their lease (lease.vouchesFor). A
-// recalled lease ends after its hold (Recall): the journal sends the changes made under it, and operations
-// that need these inodes wait. The mount returns the lease (Return) when the changes are applied,
-// file data is flushed and the kernel's cache has expired.
+// recalled lease ends after its hold (Recall): the journal sends the changes made under it, and
+// operations that need these inodes wait. The mount returns the lease (Return) when the changes are
+// applied, file data is flushed and the kernel's cache has expired.
 //
 // # Shared directories
 //

@@ -74,7 +74,8 @@ func (f *fetcher) applyCatchUp(u *catchUp, rows *wire.Rows, at uint64) {
 	}
 	c := f.cache
 	if n := c.nodes[u.dir]; n != nil && n.earlier != nil {
-		if u.names != nil && !n.complete && n.hasNoPendingChanges() && n.updateNames(u.names) {
+		needsNames := !n.complete && n.hasNoPendingChanges()
+		if u.names != nil && needsNames && n.updateNames(u.names) {
 			f.journal.evictNames(n)
 		}
 		n.earlier = nil

@@ -242,7 +242,8 @@ func (ls *leases) list() (read, write, returning []lcfs.Ino) {
 		returning = append(returning, ino)
 	}
 	for ino, l := range ls.held {
-		if note(ino, l.write); l.kept {
+		note(ino, l.write)
+		if l.kept {
 			returning = append(returning, ino)
 		}
 	}

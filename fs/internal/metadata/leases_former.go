@@ -49,7 +49,9 @@ func (l *lease) extendTrust(former *lease) {
 // comesTooLate reports whether a record of this home may have missed the list of changes with which
 // a lease has extended its trust. The lease would then vouch for it wrongly.
 func (ls *leases) comesTooLate(home lcfs.Ino, moment, grants uint64) bool {
-	isLateFor := func(l *lease) bool { return l != nil && l.trusted != l.granted && !l.granted.precedes(moment, grants) }
+	isLateFor := func(l *lease) bool {
+		return l != nil && l.trusted != l.granted && !l.granted.precedes(moment, grants)
+	}
 	former := ls.former[home]
 	return isLateFor(ls.held[home]) || former != nil && isLateFor(former.lease)
 }

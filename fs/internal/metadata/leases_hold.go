@@ -62,7 +62,8 @@ func (s *series) noteWrite(bytes int) {
 // continuesSeries reports whether the next request for a directory should ask for its write lease.
 func (c *cache) continuesSeries(dir lcfs.Ino) bool {
 	former := c.leases.former[dir]
-	return former != nil && former.lease.changed && c.leases.held[dir] == nil && c.series.isOn()
+	wasChanged := former != nil && former.lease.changed
+	return wasChanged && c.leases.held[dir] == nil && c.series.isOn()
 }
 
 // BeginWrite is called before a program's write that would need a commit of its own without the
@@ -162,8 +163,8 @@ func (v *DB) timeUntilIdle(kept *KeptLeases) time.Duration {
 	// An operation that waits in a queue may be waiting for a mount that waits for this one. But
 	// the answer that comes with a lease must get the time to arrive.
 	reads := v.reads[0] + v.reads[1]
-	isWorking := reads > v.queuedReads || reads > 0 && isUnused || v.journal.hasChangeAloneInFlight()
-	if isWorking {
+	isReading := reads > v.queuedReads || reads > 0 && isUnused
+	if isReading || v.journal.hasChangeAloneInFlight() {
 		lastUse = time.Now()
 	}
 	return min(time.Until(lastUse.Add(idleAfter)), time.Until(kept.until))
@@ -178,13 +179,17 @@ func (j *journal) hasChangeAloneInFlight() bool {
 	return false
 }
 
-// awaitReturn makes a Tx wait, once, for the return of a write lease whose hold is over. Its program
-// would otherwise go on without the lease, and delay the return. The flush itself needs only the
-// transactions that do not wait here; the limit of time is for safety.
+// awaitReturn makes a Tx wait, once, for the return of a write lease whose hold is over. Its
+// program would otherwise go on without the lease, and delay the return. The flush itself needs
+// only the transactions that do not wait here; the limit of time is for safety.
 func (tx *Tx) awaitReturn(home lcfs.Ino) error {
 	r := tx.v.leases.returning[home]
-	isExempt := tx.bytes || tx.keeps != nil || tx.wrote || tx.hasAwaitedReturn
-	if r == nil || isExempt || !r.hasWriteLease(home) || !tx.v.continuesSeries(home) {
+	if r == nil || !r.hasWriteLease(home) {
+		return nil
+	}
+	servesFlush := tx.bytes || tx.keeps != nil
+	mayWait := !servesFlush && !tx.wrote && !tx.hasAwaitedReturn
+	if !mayWait || !tx.v.continuesSeries(home) {
 		return nil
 	}
 	tx.hasAwaitedReturn = true

@@ -29,8 +29,9 @@ func (ls *leases) isOpenElsewhere(n *Node) bool {
 	return false
 }
 
-// MayCommitLater reports whether the bytes of a file may stay uncommitted after a program has closed
-// it: another mount must recall the write lease before it reads them, and they are not dropped.
+// MayCommitLater reports whether the bytes of a file may stay uncommitted after a program has
+// closed it: another mount must recall the write lease before it reads them, and they are not
+// dropped.
 func (v *DB) MayCommitLater(ino lcfs.Ino) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -58,10 +59,10 @@ func (v *DB) IsOpenElsewhere(ino lcfs.Ino) bool {
 func (tx *Tx) KeepBytesForOthers(n *Node) error {
 	v, ino, files := tx.v, n.Rec.Ino, tx.v.journal.closed.files
 	losesLastName := n.Rec.IsFile() && n.Rec.Nlink == 1
-	if files == nil || !losesLastName || !v.leases.isOpenElsewhere(n) || slices.Contains(tx.losingName, ino) {
+	if files == nil || !losesLastName || !v.leases.isOpenElsewhere(n) {
 		return nil
 	}
-	if files.PendingBytes(ino) == 0 {
+	if slices.Contains(tx.losingName, ino) || files.PendingBytes(ino) == 0 {
 		return nil
 	}
 	return tx.requestFetch(func(ctx context.Context) error {

@@ -246,19 +246,7 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 		return dir, nil, nil
 	}
 	if c := v.nodes[e.Ino]; c == nil || v.changeToAwait(c) == nil && (c.gone || !tx.isCurrent(c)) {
-		if c != nil && !c.gone {
-			if err := tx.awaitReturn(c.Rec.Home()); err != nil {
-				return nil, nil, err
-			}
-		}
-		if o := &dir.inOrder; o.coming != nil && e.Ino <= o.last {
-			come := o.coming
-			return nil, nil, tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, come) })
-		}
-		if c != nil && !c.gone && v.leases.hasAnyLease(dir) && v.leases.former[c.Rec.Home()] != nil {
-			return nil, nil, tx.requestFetch(func(ctx context.Context) error { return v.fetch.fetchInode(ctx, e.Ino) })
-		}
-		return nil, nil, tx.requestFetch(ask) // fetch the name too: it may have gone with the inode
+		return nil, nil, tx.requestChild(dir, e.Ino, ask)
 	}
 	child, err = tx.Inode(e.Ino)
 	if err != nil {
@@ -276,6 +264,26 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 		}
 	}
 	return dir, child, nil
+}
+
+// requestChild fetches the inode under a cached name. ask fetches the name, too, which may have
+// gone with the inode.
+func (tx *Tx) requestChild(dir *Node, ino lcfs.Ino, ask func(context.Context) error) error {
+	v, hasFormerLease := tx.v, false
+	if c := v.nodes[ino]; c != nil && !c.gone {
+		if err := tx.awaitReturn(c.Rec.Home()); err != nil {
+			return err
+		}
+		hasFormerLease = v.leases.former[c.Rec.Home()] != nil
+	}
+	if o := &dir.inOrder; o.coming != nil && ino <= o.last {
+		come := o.coming
+		return tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, come) })
+	}
+	if hasFormerLease && v.leases.hasAnyLease(dir) {
+		return tx.requestFetch(func(ctx context.Context) error { return v.fetch.fetchInode(ctx, ino) })
+	}
+	return tx.requestFetch(ask)
 }
 
 // Present resolves many names of a directory with few requests. For every name that still exists,

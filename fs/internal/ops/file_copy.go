@@ -17,8 +17,8 @@ const (
 	// A copy of at most this many bytes from a file with uncommitted data is left to the kernel: to
 	// read and write them is faster than to wait for the commit.
 	littleDirty = 1 << 20
-	// The same for a smaller file without a write lease, if the target has one: to share its extents,
-	// the copy would have to bypass the journal.
+	// The same for a smaller file without a write lease, if the target has one: to share its
+	// extents, the copy would have to bypass the journal.
 	littleForeign = 32 << 10
 	copyTries     = 10 // tries while other mounts remove the source's chunks
 )

@@ -15,8 +15,8 @@ import (
 const openPause = 50 * time.Millisecond
 
 // OpenRetries keeps other mounts from changing a directory while the kernel repeats an open(2). The
-// kernel looks a name up, and then opens or creates the file. If another mount removes or creates it
-// in between, the kernel tries only once more, after ESTALE. It is safe for concurrent use.
+// kernel looks a name up, and then opens or creates the file. If another mount removes or creates
+// it in between, the kernel tries only once more, after ESTALE. It is safe for concurrent use.
 type OpenRetries struct {
 	db    *metadata.DB
 	count atomic.Int32 // of byThread

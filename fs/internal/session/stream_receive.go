@@ -140,7 +140,8 @@ type Grant struct {
 func (s *Session) handleGrant(g *wire.Grant) {
 	s.grants.Add(1)
 	if g.Number == 0 {
-		s.cfg.Events.Granted(Grant{Dirs: toInodes(g.Dirs), Open: toInodes(g.Open), Write: g.Write, Disputed: g.Disputed})
+		s.cfg.Events.Granted(Grant{Dirs: toInodes(g.Dirs), Open: toInodes(g.Open), Write: g.Write,
+			Disputed: g.Disputed})
 		return
 	}
 	s.mu.Lock()
@@ -151,8 +152,8 @@ func (s *Session) handleGrant(g *wire.Grant) {
 }
 
 // handleRecall asks Events to return leases: the lease on the whole volume if r has a number,
-// otherwise the leases on its dirs. While the mount flushes, its keep-alives say so, and the masters
-// give it more time.
+// otherwise the leases on its dirs. While the mount flushes, its keep-alives say so, and the
+// masters give it more time.
 func (s *Session) handleRecall(r *wire.Recall) {
 	number, dirs, hold := r.Number, toInodes(r.Dirs), time.Duration(r.HoldMicros)*time.Microsecond
 	done := func(dirs, open []lcfs.Ino) {

@@ -9,15 +9,19 @@ import (
 )
 
 // asksForTurn reports whether a Get needs a turn even if no lease is in its way.
-func asksForTurn(g *wire.Get) bool { return !g.IfFree && (g.Alone || g.Series || g.Firm != nil) }
+func asksForTurn(g *wire.Get) bool {
+	asks := g.Alone || g.Series || g.Firm != nil
+	return asks && !g.IfFree
+}
 
-// turnRequestOf returns the turn in which to answer a Get. dirs are the directories whose leases are
-// known to cover its rows; turnRequestOf may add more.
+// turnRequestOf returns the turn in which to answer a Get. dirs are the directories whose leases
+// are known to cover its rows; turnRequestOf may add more.
 func (t *mountStream) turnRequestOf(g *wire.Get, dirs *dirSet) sessions.TurnRequest {
 	mayWrite := t.mayWrite()
 	r := sessions.TurnRequest{Write: g.Alone && mayWrite, Series: g.Series && mayWrite, Patient: g.Upkeep,
 		Firm: g.Alone || g.Firm != nil, Wide: g.Firm.GetWide(), Number: g.Firm.GetNumber(),
-		Length: time.Duration(g.Firm.GetMillis()) * time.Millisecond, Hold: time.Duration(g.HoldMillis) * time.Millisecond}
+		Length: time.Duration(g.Firm.GetMillis()) * time.Millisecond,
+		Hold:   time.Duration(g.HoldMillis) * time.Millisecond}
 	if r.Firm {
 		for _, n := range t.all.pairWithLeaseDirs(g.Inodes) {
 			if n.Dir != 0 {

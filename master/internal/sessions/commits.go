@@ -78,7 +78,8 @@ func (t *Table) waitsForTurnOf(u *Turn, sid lcfs.SessionID) bool {
 func (t *Table) endUsedTurns(now time.Time, s *session, c *meta.Commit) (actions []Action) {
 	for _, u := range slices.Clone(s.turns) {
 		isInTurn := func(n meta.Inode) bool { return slices.Contains(u.Dirs, n.Home()) }
-		if u.Firm && u.hasBegun() && u.isTouchedBy(c) && slices.ContainsFunc(c.Inodes, isInTurn) {
+		isRunning := u.Firm && u.hasBegun()
+		if isRunning && u.isTouchedBy(c) && slices.ContainsFunc(c.Inodes, isInTurn) {
 			actions = append(actions, t.EndTurn(now, u)...)
 		}
 	}

@@ -64,7 +64,8 @@ func (all *disputes) noteReturn(now time.Time, ino lcfs.Ino, h *leaseHolder) {
 	if d == nil || h.due.IsZero() {
 		return
 	}
-	if d.until = now.Add(disputeTime); !h.write {
+	d.until = now.Add(disputeTime)
+	if !h.write {
 		d.changed, d.cost = now, max(0, now.Sub(h.due))
 	}
 }

@@ -18,9 +18,9 @@
 // that it will probably use (prefetch.go).
 //
 // A lease that conflicts with another session's request is recalled first. The directory is then in
-// dispute for two seconds (disputes.go). There, only a mount that makes a series of changes gets the
-// write lease; any other change is committed before its call returns. Read leases come back once
-// the last change is twice as old as their last recall has taken.
+// dispute for two seconds (disputes.go). There, only a mount that makes a series of changes gets
+// the write lease; any other change is committed before its call returns. Read leases come back
+// once the last change is twice as old as their last recall has taken.
 //
 // A mount that is the only one awake for a second gets a write lease on lcfs.WholeVolume in place
 // of all its leases. This volume lease follows the same rules, but covers everything. A mount that
@@ -66,7 +66,8 @@
 //     touches the covered inodes. While a session has a read lease, the leader handles none that
 //     changes them. A Get with no_lease stands outside: its sender accepts outdated rows.
 //  2. No session gets a lease while a conflicting request of another session is under way.
-//  3. Another session's open file keeps a write lease from a session, unless that one makes a series
+//  3. Another session's open file keeps a write lease from a session, unless that one makes a
+//  series
 //     of changes and has itself no file open under another session's write lease. The grant lists
 //     such files, so that the holder keeps their bytes. (The volume lease is given despite open
 //     files: the other sessions are silent then, and their commits recall it when they come back.)

@@ -39,7 +39,8 @@ func (t *Table) GiveLeases(now time.Time, v *Access) (actions []Action) {
 // its sleep note must list all that it has.
 func (t *Table) acceptsGifts(now time.Time, sid lcfs.SessionID) bool {
 	s := t.sessions[sid]
-	return s != nil && s.hello && now.Sub(s.heard) < SilentLimit && t.alone == lcfs.SessionID{}
+	isAwake := s != nil && s.hello && now.Sub(s.heard) < SilentLimit
+	return isAwake && t.alone == lcfs.SessionID{}
 }
 
 // canGrantReadLease reports whether the session of an access may get a read lease on a directory.
@@ -84,7 +85,8 @@ func (t *Table) isFreeForLease(ino lcfs.Ino, v *Access, write bool) bool {
 	for _, h := range d.holders {
 		hasLease := h.sid == v.sid && (h.write || !write)
 		conflicts := h.sid != v.sid && (h.write || write)
-		// A turn that has waited may join the readers whose leases are recalled: they came before it.
+		// A turn that has waited may join the readers whose leases are recalled: they came before
+		// it.
 		isReturning := h.recalled && (v.turn == nil || h.sid == v.sid)
 		if hasLease || conflicts || isReturning {
 			return false

@@ -158,7 +158,8 @@ func (t *Table) tryTurn(now time.Time, u *Turn) []Action {
 	if u.isFree && !isFree { // turns behind it may have waited for it
 		t.stirQueues(u.Dirs...)
 	}
-	if u.isFree = isFree; !isFree || u.Firm && t.waitsForOthers(now, u) {
+	u.isFree = isFree
+	if !isFree || u.Firm && t.waitsForOthers(now, u) {
 		return recalls
 	}
 	u.access = t.openAccess(use, u.Dirs)
@@ -167,7 +168,8 @@ func (t *Table) tryTurn(now time.Time, u *Turn) []Action {
 		u.Firm, u.Length = false, 0
 	}
 	var gifts []Action
-	if u.session.hold.start(now); u.session.hold.left(now) > 0 {
+	u.session.hold.start(now)
+	if u.session.hold.left(now) > 0 {
 		gifts = t.GiveLeases(now, u.access)
 	}
 	return append(gifts, Action{Kind: BeginTurn, SID: use.sid, Turn: u, Length: limitHold(u.Length)})

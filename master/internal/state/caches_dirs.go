@@ -54,7 +54,8 @@ func (l *recentDirs) recordCommit(index uint64, c *meta.Commit) {
 			change = &dirChange{index: index}
 			byDir[n.Home()] = change
 		}
-		if change.inodes = append(change.inodes, n.Ino); n.IsDir() {
+		change.inodes = append(change.inodes, n.Ino)
+		if n.IsDir() {
 			change.version = n.V
 		}
 	}
@@ -106,8 +107,8 @@ func (v *View) ChangedNames(dir lcfs.Ino, version uint64, limit int) (removed, a
 	return meta.NetRows(removed, added)
 }
 
-// ChangedUnderLease returns the inodes with the home dir that commits after a log index have changed,
-// except by creating them. ok is false if the list would be incomplete.
+// ChangedUnderLease returns the inodes with the home dir that commits after a log index have
+// changed, except by creating them. ok is false if the list would be incomplete.
 func (v *View) ChangedUnderLease(dir lcfs.Ino, index uint64) (inos []lcfs.Ino, ok bool) {
 	recent := &v.r.m.recentDirs
 	if v.r.hidesInode(dir) || index < recent.generations[1].after {
