@@ -45,9 +45,9 @@
 //     hours. As with a disk that returns, readers and an early scrub compare the bytes with the
 //     root. Even a damaged replica may have the last copy of some leaves.
 //   - A replica in use that fits gives way only to one that was just read and has the root, and
-//     only if it lacks the root itself, or is a shard beside a whole replica. So each reinstatement
-//     is a gain, and a repeated one changes nothing. The replica that gives way goes into
-//     quarantine.
+//     only if it lacks the root itself, or is a shard beside a whole replica. It never gives way to
+//     a shard with other bytes. So each reinstatement is a gain, and a repeated one changes
+//     nothing. The replica that gives way goes into quarantine.
 //   - A crash leaves the files in quarantine, in use, or in both places.
 //   - A whole replica needs no leaves; a copy keeps a longer one without them. A shard needs them.
 //

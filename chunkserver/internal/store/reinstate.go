@@ -194,8 +194,19 @@ func (c *looseReplica) isBetterThan(present *looseReplica, l *Lack) bool {
 	if present == nil || !present.fits(l) {
 		return true
 	}
+	if !c.hasAllBytesOf(present) { // even a damaged replica may have the last copy of some leaves
+		return false
+	}
 	hasMore := present.IsShard() && !c.IsShard()
 	return c.isProven(l) && (hasMore || !present.isProven(l))
+}
+
+// hasAllBytesOf reports whether c is whole, or the same shard as other.
+func (c *looseReplica) hasAllBytesOf(other *looseReplica) bool {
+	if !c.IsShard() || !other.IsShard() {
+		return !c.IsShard()
+	}
+	return c.part.Code == other.part.Code && c.part.Shard == other.part.Shard
 }
 
 // isProven reads the replica from its disk, and compares it with the root. A shard has the root in

@@ -28,19 +28,21 @@ func TestReinstate(t *testing.T) {
 		lacksLeaves, isOfAnotherChunk bool
 		comesBack                     bool
 	}{
-		"alone":                       {comesBack: true},
-		"a shard":                     {aside: 3, comesBack: true},
-		"without leaves":              {lacksLeaves: true, comesBack: true},
-		"a shard without leaves":      {aside: 1, lacksLeaves: true},
-		"with another header":         {isOfAnotherChunk: true},
-		"damaged, and the last one":   {isAsideRotten: true, comesBack: true},
-		"beside a shorter one":        {inUse: shorter, lacksLeaves: true, comesBack: true},
-		"beside an intact one":        {inUse: sample},
-		"beside a damaged one":        {inUse: sample, isUsedRotten: true, comesBack: true},
-		"both damaged":                {inUse: sample, isUsedRotten: true, isAsideRotten: true},
-		"beside a shard":              {inUse: sample, used: 1, comesBack: true},
-		"a shard beside another":      {inUse: sample, used: 3, aside: 2},
-		"a shard beside a rotten one": {inUse: sample, used: 3, aside: 2, isUsedRotten: true, comesBack: true},
+		"alone":                         {comesBack: true},
+		"a shard":                       {aside: 3, comesBack: true},
+		"without leaves":                {lacksLeaves: true, comesBack: true},
+		"a shard without leaves":        {aside: 1, lacksLeaves: true},
+		"with another header":           {isOfAnotherChunk: true},
+		"damaged, and the last one":     {isAsideRotten: true, comesBack: true},
+		"beside a shorter one":          {inUse: shorter, lacksLeaves: true, comesBack: true},
+		"beside an intact one":          {inUse: sample},
+		"beside a damaged one":          {inUse: sample, isUsedRotten: true, comesBack: true},
+		"both damaged":                  {inUse: sample, isUsedRotten: true, isAsideRotten: true},
+		"beside a shard":                {inUse: sample, used: 1, comesBack: true},
+		"a shard beside another":        {inUse: sample, used: 3, aside: 2},
+		"a shard beside a rotten copy":  {inUse: sample, used: 3, aside: 3, isUsedRotten: true, comesBack: true},
+		"a shard beside a rotten other": {inUse: sample, used: 3, aside: 2, isUsedRotten: true},
+		"a shard beside a rotten whole": {inUse: sample, aside: 2, isUsedRotten: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
