@@ -297,7 +297,7 @@ var rules = []plant{
 	{"commits overtake a firm turn", sessions + "commits.go",
 		"&& t.overtakesFirmTurn(sid, c, dirs) {", "&& !PLANTED && t.overtakesFirmTurn(sid, c, dirs) {"},
 	{"a turn refuses a commit that is under way", sessions + "commits.go",
-		"if first == nil && t.over", "if (first == nil || PLANTED) && t.over"},
+		"if first == nil && ", "if (first == nil || PLANTED) && "},
 	{"a reader gets no turn", "fs/internal/metadata/tx_turn.go",
 		"if len(c.outdated) > 1 {", "if len(c.outdated) > 1 && !PLANTED {"},
 	{"a turn without a commit runs to its end", "fs/internal/metadata/tx_turn.go",
