@@ -310,10 +310,10 @@ func (r *lockRig) changeAfterStall(isWanted bool) {
 func (r *lockRig) changeInFlight() {
 	var await func() map[string]error
 	r.inOffice(func(v *Volume) {
-		f, err := v.Root(bg).Open("top") // so the laptop gets no write lease
+		start := r.prepareChanges()
+		f, err := v.Root(bg).Open("top") // so the laptop loses its write lease
 		must(r, err)
 		defer f.Close()
-		start := r.prepareChanges()
 		r.cutOff()
 		await = start(bg, r.files)
 		r.endSession(true)

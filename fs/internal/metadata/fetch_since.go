@@ -76,6 +76,7 @@ func (f *fetcher) applyCatchUp(u *catchUp, rows *wire.Rows, at uint64) {
 	if n := c.nodes[u.dir]; n != nil && n.earlier != nil {
 		needsNames := !n.complete && n.hasNoPendingChanges()
 		if u.names != nil && needsNames && n.updateNames(u.names) {
+			n.kept = c.advanceClock() // an earlier answer may have a name that has come and gone since
 			f.journal.evictNames(n)
 		}
 		n.earlier = nil

@@ -143,7 +143,9 @@ func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 	if n := v.nodes[ino]; n != nil && !n.gone {
 		o.dir = n.Rec.Home()
 		// only the masters know whether another mount keeps an inode without a name
-		leased = v.leases.hasAnyLease(n) && tx.isCurrent(n) && (n.Rec.Nlink > 0 || o.firm || n.batch != nil)
+		isOwnRemoval := n.batch != nil && !v.leases.isOpenElsewhere(n)
+		isKnown := n.Rec.Nlink > 0 || o.firm || isOwnRemoval
+		leased = isKnown && v.leases.hasAnyLease(n) && tx.isCurrent(n)
 	}
 	if leased || o.told && o.firm {
 		defer v.mu.Unlock()
