@@ -186,9 +186,14 @@
 //
 // # Models
 //
-// model_test.go runs simulated mounts that follow these rules at random against the real Table.
-// lease.pml describes the protocol for spin, which explores every state of two mounts and one
-// directory, with streams that break, leaders that die and sessions that sleep or end. Spin finds a
-// violation for each rule that is left out (TestGuards). The spin model omits multiple directories,
-// open files, locks and the kernel. Both models have turns, tenures and prefetches.
+// model_test.go runs simulated mounts at random against the real Table, with queues, holds, series,
+// prefetches, open files, and flushes that wait for another directory. An operation that waits for
+// a second among busy mounts counts as starved. At the end of a run the clock stops, and all
+// operations must finish: so no timeout hides a deadlock.
+//
+// Spin explores every state of two mounts, and finds a violation for each rule that is left out
+// (TestGuards). lease.pml has the messages about one directory: turns with gifts, kept leases,
+// prefetches, streams that break, leaders that die and sessions that sleep or end. rotation.pml has
+// two directories with open files, and looks for deadlocks and starvation. No model has locks or
+// the kernel.
 package sessions

@@ -22,11 +22,16 @@
 #define SLEEPS 0  /* sessions that are noted as asleep */
 #endif
 #ifndef TURNS
-#define TURNS 0   /* 1: a refused mount asks for a firm turn, and a lease may have a tenure */
+#define TURNS 0   /* 1: a refused mount asks for a firm turn, which may begin with a gift */
+#endif
+#ifndef HOLDS
+#define HOLDS 0   /* 1: a mount keeps a recalled lease for a while */
 #endif
 #ifndef GUESSES
-#define GUESSES 0 /* grants and recalls that no program needs (prefetch.go); with these, rows also count the grants before them */
+#define GUESSES 0 /* grants and recalls that no program needs (prefetch.go) */
 #endif
+/* Rows count the grants before them. Without turns, two writers may refuse each other until the count overflows. */
+#define COUNTS (GUESSES > 0 && TURNS)
 /* The mounts are alike: if there is only one fault that befalls a single one, it need not befall the other. */
 #if BREAKS + ENDS + SLEEPS > 1
 #define MAY(m) true
@@ -67,6 +72,7 @@ byte given[2]; byte guesses;                                     /* given: grant
 byte got[2]; byte number[2];                                     /* grants on this stream; the one with which the lease began */
 bool session[2]; byte tag[2]; bool greets[2]; bool broken[2]; byte trust[2]; bool asked[2]; byte age[2];
 byte has[2]; byte returning[2];                                       /* leases */
+bool kept[2];                                                    /* the lease is recalled */
 byte mem[2]; byte memv[2]; bool sure[2]; bool dirty[2];          /* the record in memory; sure: read under the present lease */
 byte op[2]; byte pv[2]; mtype ask[2]; bool sent[2]; bool after[2]; /* ask: the request without an answer; after: since the lease came */
 bool journal[2]; byte jv[2]; byte jb[2];                         /* ask is a commit that no program waits for */
@@ -78,6 +84,7 @@ hidden byte from, a, b; hidden mtype k; hidden byte i;
 #define UP(m) (session[m] && !greets[m] && nfull(c[m].up))
 
 inline forget(m) {
+	kept[m] = 0;
 	has[m] = 0; returning[m] = 0; sure[m] = 0; dirty[m] = 0; journal[m] = 0; jv[m] = 0; jb[m] = 0; session[m] = 0; trust[m] = 0; asked[m] = 0; age[m] = 0;
 	if :: ask[m] == COMMIT && op[m] == W -> op[m] = 0; pv[m] = 0 :: else fi; /* its outcome is not known */
 	ask[m] = 0; sent[m] = 0; after[m] = 0
@@ -90,7 +97,7 @@ inline learn(m, value, version, grants) { /* rows that answer the request */
 #ifdef NO_SINCE
 	sure[m] = (has[m] != 0);
 #else
-	sure[m] = ((after[m] || GUESSES && grants > 0 && grants >= number[m]) && has[m] != 0);
+	sure[m] = ((after[m] || COUNTS && grants > 0 && grants >= number[m]) && has[m] != 0);
 #endif
 	ask[m] = 0; sent[m] = 0; after[m] = 0
 }
@@ -106,6 +113,14 @@ inline learn(m, value, version, grants) { /* rows that answer the request */
 #else
 #define RETURNING 4 /* in a hello: it is on its way back */
 #endif
+
+#ifdef NO_KEPT
+#define CLAIM(m) has[m]
+#else
+#define CLAIM(m) (kept[m] -> has[m] + RETURNING : has[m])
+#endif
+
+inline end_lease(m) { has[m] = 0; kept[m] = 0; sure[m] = 0 }
 
 proctype mount(byte m) {
 end:	do
@@ -124,6 +139,9 @@ end:	do
 		:: !journal[m] && ask[m] == COMMIT -> c[m].up!COMMIT,tag[m],pv[m],memv[m]*2
 		:: else -> c[m].up!ask[m],tag[m],0,0 fi }
 	/* leases go back */
+#if HOLDS
+	:: d_step { kept[m] -> returning[m] = has[m]; end_lease(m) }
+#endif
 #ifdef NO_ASKING
 	:: d_step { has[m] == R && returning[m] == 0 -> returning[m] = R; has[m] = 0; sure[m] = 0 }
 #endif
@@ -134,22 +152,23 @@ end:	do
 		if :: broken[m] || !session[m] :: else -> breaks-- fi;
 #ifndef NO_MISSED
 		if :: greets[m] && trust[m] == 0 -> /* the answer that is lost may have said that it slept */
-			if :: has[m] == R -> has[m] = 0; sure[m] = 0 :: else fi; if :: returning[m] == R -> returning[m] = 0 :: else fi
+			if :: has[m] == R -> end_lease(m) :: else fi; if :: returning[m] == R -> returning[m] = 0 :: else fi
 		:: else fi;
 #endif
 		broken[m] = 0; tag[m]++; got[m] = 0; number[m] = 0; greets[m] = 1; sent[m] = 0; asked[m] = 0; age[m] = 0;
-		c[m].up!HELLO,tag[m],(returning[m] != 0 -> returning[m] + RETURNING : has[m]),session[m] }
+		c[m].up!HELLO,tag[m],(returning[m] != 0 -> returning[m] + RETURNING : CLAIM(m)),session[m] }
 	/* what arrives */
 	:: d_step { nempty(c[m].pushes) -> c[m].pushes?k,from,a;
 		if
 		:: from != tag[m] || !session[m]
 		:: else -> if
-			:: k == GRANT -> got[m] = got[m] + (GUESSES > 0);
+			:: k == GRANT -> got[m] = got[m] + COUNTS;
 				if :: has[m] == 0 -> sure[m] = 0; after[m] = 0; number[m] = got[m] :: else fi;
 				has[m] = a
 			:: k == RECALL -> if
 				:: returning[m] != 0
-				:: returning[m] == 0 && has[m] != 0 -> returning[m] = has[m]; has[m] = 0; sure[m] = 0
+				:: returning[m] == 0 && has[m] != 0 && HOLDS -> kept[m] = 1
+				:: returning[m] == 0 && has[m] != 0 && !HOLDS -> returning[m] = has[m]; end_lease(m)
 				:: else -> returning[m] = R /* that there is none is said the same way */
 				fi
 			fi
@@ -160,7 +179,7 @@ end:	do
 		:: else -> if
 			:: k == WELCOME -> greets[m] = 0; session[m] = 1;
 #ifndef NO_SLEPT
-				if :: a && has[m] == R -> has[m] = 0; sure[m] = 0 :: else fi;
+				if :: a && has[m] == R -> end_lease(m) :: else fi;
 				if :: a && returning[m] == R -> returning[m] = 0 :: else fi
 #endif
 			:: k == OVER -> greets[m] = 0; forget(m)
@@ -194,24 +213,27 @@ end:	do
 #define SERVED(m, what) (ALL_SAID || said[m] && lease[m] >= (what)) /* what its own lease covers */
 #endif
 
+#define FREE(m) (SERVED(m, W) && !AGAINST(m, W)) /* no lease is in the way of its turn */
 #ifdef NO_TURN_LEASES
-#define MAY_QUEUE(m) true
+#define REFUSES(m) (turn[m] != 0)
 #else
-#define MAY_QUEUE(m) (!AGAINST(m, W))
+#define REFUSES(m) (turn[m] != 0 && FREE(m))
 #endif
+#define AHEAD(m) (turn[m] == RUNNING || behind[OTHER(m)] && FREE(m))
+#define MAY_BEGIN(m) (turn[m] == QUEUED && !AHEAD(OTHER(m)) && use[OTHER(m)] != W)
 #ifdef NO_TURN_USES
 #define NO_RIVAL(m) true
 #else
 #define NO_RIVAL(m) (turn[OTHER(m)] == 0)
 #endif
-#define OVERTAKES(m) (turn[OTHER(m)] != 0 && turn[m] != RUNNING)
+#define OVERTAKES(m) (REFUSES(OTHER(m)) && turn[m] != RUNNING)
 #define IN_TURN(m) (!TURNS || waits[m] == GET || turn[m] == RUNNING)
 
 inline end_turn(m) { turn[m] = 0; behind[m] = 0; behind[OTHER(m)] = 0 }
 
 inline use_turn(m) { if :: turn[m] == RUNNING -> end_turn(m) :: else fi }
 
-inline grant(m, what) { lease[m] = what; given[m] = given[m] + (GUESSES > 0); c[m].pushes!GRANT,stream[m],what }
+inline grant(m, what) { lease[m] = what; given[m] = given[m] + COUNTS; c[m].pushes!GRANT,stream[m],what }
 
 inline end_session(n) { /* what it had not flushed is lost, as in a crash */
 	end_turn(n);
@@ -267,6 +289,14 @@ inline noted(m) { /* the log has the note, and the session has not come back */
 #endif
 #define GIFT(m, what) (lease[m] < what && NONE_RECALLED && !AGAINST(m, what) && UNUSED(m, what) && NO_RIVAL(m) && stream[m] != 0 && nfull(c[m].pushes))
 
+/* A turn's gift gives way only to a turn ahead of it. */
+#define MAY_GIVE(m, what) (lease[m] < what && !recalled[m] && UNUSED(m, what) && !behind[m])
+#ifdef NO_TURN_GIFTS
+#define TURN_GIFT(m, what) (MAY_GIVE(m, what) && stream[m] != 0 && nfull(c[m].pushes))
+#else
+#define TURN_GIFT(m, what) (FREE(m) && MAY_GIVE(m, what) && stream[m] != 0 && nfull(c[m].pushes))
+#endif
+
 proctype receive(byte m) {
 end:	do
 	:: d_step { nempty(c[m].up) && nfull(c[m].answers) && use[m] == 0 -> c[m].up?k,from,a,b;
@@ -318,12 +348,16 @@ end:	do
 	:: d_step { guesses > 0 && lease[OTHER(m)] != 0 && !recalled[OTHER(m)] -> guesses--; recall(m) }
 #endif
 #if TURNS
-	:: d_step { waits[m] == CLEAR && turn[m] == 0 && SERVED(m, W) && MAY_QUEUE(m) -> turn[m] = QUEUED; behind[m] = (turn[OTHER(m)] != 0) }
-	:: d_step { turn[m] == QUEUED && !behind[m] && use[OTHER(m)] != W -> turn[m] = RUNNING }
+	/* a turn queues at once, after the other one or before it */
+	:: d_step { waits[m] == CLEAR && turn[m] == 0 -> turn[m] = QUEUED; behind[m] = (turn[OTHER(m)] != 0) }
+	:: d_step { waits[m] == CLEAR && turn[m] == 0 && turn[OTHER(m)] == QUEUED -> turn[m] = QUEUED; behind[OTHER(m)] = 1 }
+	:: d_step { MAY_BEGIN(m) && FREE(m) -> turn[m] = RUNNING }
+	:: d_step { MAY_BEGIN(m) && TURN_GIFT(m, R) -> turn[m] = RUNNING; grant(m, R) }
+	:: d_step { MAY_BEGIN(m) && TURN_GIFT(m, W) -> turn[m] = RUNNING; grant(m, W) }
 	:: d_step { turn[m] == RUNNING && expires -> expires = 0; end_turn(m) }
 	:: d_step { expires -> expires = 0 } /* no progress may depend on it */
-	/* a turn refuses a Commit; so does a lease in its tenure, which is not recalled yet */
-	:: d_step { waits[m] == COMMIT && SERVED(m, W) && use[m] == 0 && nfull(c[m].answers) && (OVERTAKES(m) || AGAINST(m, R)) ->
+	/* a turn refuses a Commit */
+	:: d_step { waits[m] == COMMIT && SERVED(m, W) && use[m] == 0 && nfull(c[m].answers) && OVERTAKES(m) ->
 		waits[m] = 0; uv[m] = 0; ub[m] = 0; uj[m] = 0; c[m].answers!LEASED,stream[m],0,0 }
 #endif
 	/* a Commit never waits for leases */

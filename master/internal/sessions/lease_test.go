@@ -17,15 +17,22 @@ const (
 	sleeps   = "-DNO_TIME -DOPS=1 -DBREAKS=0 -DLEADERS=1 -DENDS=0 -DSLEEPS=1"
 	silence  = "-DOPS=1 -DBREAKS=0 -DLEADERS=0 -DENDS=1"
 	distance = "-DNO_TIME -DOPS=1 -DBREAKS=0 -DLEADERS=0 -DENDS=0 -DTURNS=1 -DGUESSES=1"
+	holds    = "-DNO_TIME -DOPS=1 -DBREAKS=1 -DLEADERS=0 -DENDS=0 -DHOLDS=1 -DGUESSES=1"
 )
 
-// TestProtocol looks at every state that lease.pml can reach.
+// rotation selects rotation.pml in place of lease.pml.
+const rotation = "-DROTATION"
+
+// TestProtocol looks at every state that each model can reach.
 func TestProtocol(t *testing.T) {
 	t.Parallel()
 	for name, faults := range map[string]string{"calls": calls, "leaders": leaders, "sleeps": sleeps,
-		"silence": silence, "breaks": breaks, "distance": distance} {
+		"silence": silence, "breaks": breaks, "distance": distance, "holds": holds, "rotation": rotation} {
 		if (faults == breaks || faults == sleeps) && testing.Short() {
 			continue // take longer than all others
+		}
+		if faults == calls && !testing.Short() {
+			continue // breaks has all its states
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -37,7 +44,7 @@ func TestProtocol(t *testing.T) {
 	}
 }
 
-// TestGuards leaves out each rule that lease.pml names: without it somebody has to see something
+// TestGuards leaves out each rule that a model names: without it somebody has to see something
 // wrong.
 func TestGuards(t *testing.T) {
 	t.Parallel()
@@ -59,10 +66,24 @@ func TestGuards(t *testing.T) {
 		"RETURN_FIRST": calls,
 		// a mount returns an unused lease only after it has asked for the recall
 		"ASKING": calls,
-		// a turn enters the queue only when the leases of others are back
-		"TURN_LEASES": calls + " -DTURNS=1",
+		// a turn refuses no commit while it waits for a lease
+		"TURN_LEASES": distance,
 		// no lease beside the turn of another
-		"TURN_USES": calls + " -DTURNS=1",
+		"TURN_USES": distance,
+		// a turn gets its gifts only when the conflicting leases are back
+		"TURN_GIFTS": distance,
+		// a hello lists a kept lease as returning
+		"KEPT": holds,
+		// a mount goes to the back after its hold
+		"ROTATION": rotation,
+		// a waiting turn keeps leases from the mounts after it
+		"RESERVATION": rotation,
+		// a flush passes a turn that waits for a lease
+		"PASSING": rotation,
+		// no write lease beside open files for a mount whose own flush may have to wait
+		"OPEN_RULE": rotation,
+		// a grant lists the open files of other mounts
+		"LIST": rotation,
 		// a command that comes twice takes effect once
 		"NUMBERS": breaks,
 		// a new stream tells which leases are on their way back
@@ -91,7 +112,7 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// runSpin has spin look at all states of lease.pml with these definitions, until it finds an error.
+// runSpin has spin look at all states of a model with these definitions, until it finds an error.
 func runSpin(t *testing.T, definitions string) string {
 	t.Helper()
 	for _, program := range []string{"spin", "gcc"} {
@@ -99,19 +120,27 @@ func runSpin(t *testing.T, definitions string) string {
 			t.Skip("needs ", program)
 		}
 	}
-	model, err := filepath.Abs("lease.pml")
+	name := "lease.pml"
+	if strings.HasPrefix(definitions, rotation) {
+		name = "rotation.pml"
+	}
+	model, err := filepath.Abs(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, optimize := t.TempDir(), "-O0"
+	dir, optimize, hashBits := t.TempDir(), "-O0", "-w20"
 	if strings.Contains(definitions, breaks) || strings.Contains(definitions, sleeps) {
-		optimize = "-O1" // for fewer states this takes longer than it saves
+		optimize, hashBits = "-O1", "-w24" // for fewer states this takes longer than it saves
+	}
+	order := "-UP_REVERSE"
+	if strings.Contains(definitions, sleeps) {
+		order = "-DP_REVERSE" // finds the errors in half the time
 	}
 	var out []byte
 	for _, command := range [][]string{
 		append(append([]string{"spin", "-a"}, strings.Fields(definitions)...), model),
-		{"gcc", optimize, "-w", "-DSAFETY", "-DMEMLIM=3000", "-o", "pan", "pan.c"},
-		{"./pan", "-m200000"},
+		{"gcc", optimize, order, "-w", "-DSAFETY", "-DMEMLIM=3000", "-o", "pan", "pan.c"},
+		{"./pan", "-m200000", hashBits},
 	} {
 		cmd := exec.Command(command[0], command[1:]...)
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "LC_ALL=C")

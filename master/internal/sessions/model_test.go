@@ -1,7 +1,6 @@
 package sessions
 
 import (
-	"cmp"
 	"flag"
 	"math/rand/v2"
 	"slices"
@@ -13,11 +12,12 @@ import (
 
 var seed = flag.Uint64("seed", uint64(time.Now().UnixNano()), "of the model of mounts")
 
-// world is a leader with the real table, and mounts that follow the rules of package names, in
-// little: each directory is a number that every change raises by one. Messages are under way for as
-// long as chance wants, in their order.
+// world is a leader with the real table, and mounts that follow the rules of package metadata
+// (model_mount_test.go). Each directory is a number that every change raises by one. Messages are
+// under way for a random time, in their order.
 type world struct {
 	t       *testing.T
+	run     uint64
 	rnd     *rand.Rand
 	now     time.Time
 	table   *Table
@@ -25,15 +25,41 @@ type world struct {
 	applied map[lcfs.Ino]int // what the masters have
 	told    map[lcfs.Ino]int // the newest that some program was told of
 	visits  []visit          // requests that the leader works on
-	local   int              // operations that needed no request
-	alone   int              // those of them under the lease on the whole volume
-	slow    int              // how long the leader works on requests, about
-	apart   int              // how seldom mounts work in the same directory
+	turns   []*modelTurn
+	counts  *coverage
 
-	turns map[*Turn]*modelTurn
-	firm  int // firm turns that have begun
+	slow      int  // how long the leader works on requests, about
+	apart     int  // how seldom mounts work in the same directory
+	isClosing bool // programs begin no further operation
 
 	wanted map[[2]uint64]time.Time // since when a lease is to go back: mount and directory
+}
+
+// coverage counts how often the runs of a test have reached the interesting cases.
+type coverage struct {
+	local      int // operations that needed no request
+	alone      int // local operations under the volume lease
+	kept       int // local changes under a recalled lease
+	besideOpen int // local changes beside another mount's open file
+	firm       int // firm turns that have begun
+	blocked    int // refused commits that a return waited for
+}
+
+func newWorld(t *testing.T, run uint64, mounts int, counts *coverage) *world {
+	w := &world{t: t, run: run, rnd: rand.New(rand.NewPCG(*seed, run)), now: time.Unix(1000, 0), counts: counts,
+		applied: map[lcfs.Ino]int{}, told: map[lcfs.Ino]int{}, wanted: map[[2]uint64]time.Time{}}
+	w.table = New(w.now, 1, nil)
+	for i := range mounts {
+		w.mounts = append(w.mounts, &node{sid: lcfs.SessionID{byte(i + 1)}, makesSeries: w.rnd.IntN(4) != 0,
+			leases: map[lcfs.Ino]bool{}, known: map[lcfs.Ino]int{}, begun: map[lcfs.Ino]int{},
+			grantOf: map[lcfs.Ino]int{}, elsewhere: map[lcfs.Ino][]lcfs.Ino{}})
+	}
+	return w
+}
+
+func (w *world) failf(format string, args ...any) {
+	w.t.Helper()
+	w.t.Fatalf("run %d: "+format, append([]any{w.run}, args...)...)
 }
 
 // pass lets time go by, but not for mounts that would rightly be taken for dead: messages
@@ -52,68 +78,58 @@ type visit struct {
 	from *node
 	ask  message
 	rows message // of a get, which reads them first
-}
-
-type node struct {
-	sid        lcfs.SessionID
-	there      bool   // it has a session
-	number     uint64 // of the lease on the whole volume
-	up, down   []message
-	leases     map[lcfs.Ino]bool // true: to write
-	begun      map[lcfs.Ino]int  // counts the leases on each directory
-	known      map[lcfs.Ino]int  // asked for since the last one began, or changed by this mount
-	journal    []message         // sent, without an answer
-	returning  []lcfs.Ino        // leases that go back when the journal is empty
-	asked      *message          // by a program that waits
-	retry      lcfs.Ino          // the directory of a change that was refused
-	given, got int               // grants that were sent, and received
-	grantOf    map[lcfs.Ino]int  // the one with which each lease began
+	// of a commit: a plain read of its mount had a running turn, so no wide turn has refused it
+	isBesideRead bool
 }
 
 type message struct {
-	// up: get, alone, turn, free, commit, journal, returned, unused, upgrade; down: rows, busy,
-	// done, leased, stale, grant, recall
+	// up: get, turn, free, commit, journal, data, returned, release, close, unused, upgrade;
+	// down: rows, busy, done, leased, stale, grant, recall
 	kind   string
-	dir    lcfs.Ino
-	value  int // of the directory; for a commit the one that it makes
-	floor  int // what the answer must show at least
-	begun  int // when it was asked
-	write  bool
-	leases []lcfs.Ino
-	number uint64
-	grants int   // sent before the rows were read
-	turn   *Turn // in which the request is answered
+	op     *operation // that waits for the answer; nil for a journal's batch
+	dirs   []lcfs.Ino // of the request or the leases; a request reads or changes the first one
+	value  int        // of the directory; for a commit the one that it makes
+	floor  int        // what the answer must show at least
+	begun  int        // when it was asked
+	write  bool       // of a grant; of a turn: a commit follows
+	firm   bool
+	series bool
+	number uint64        // of the volume lease, or of a turn
+	grants int           // sent before the rows were read
+	hold   time.Duration // of a recall
+	open   []lcfs.Ino    // of a grant, a return, a close, or a get that opens a file
+	turn   *Turn         // in which the request is answered
 }
 
+func (d message) isCommit() bool {
+	return d.kind == "commit" || d.kind == "journal" || d.kind == "data"
+}
+
+// tell carries out the table's decisions after an event.
 func (w *world) tell(actions []Action) {
 	for _, a := range append(actions, w.table.AdvanceQueues(w.now)...) {
-		for _, m := range w.mounts {
-			if m.sid != a.SID {
-				continue
-			}
-			switch {
-			case a.Kind == End:
-				w.t.Fatalf("%+v", a)
-			case a.Kind == BeginTurn:
-				w.beginTurn(m, a)
-			case a.Kind == TurnOver:
-				delete(w.turns, a.Turn)
-			case a.Kind == Grant:
-				m.given++
-				m.down = append(m.down, message{kind: "grant", leases: a.Dirs, write: a.Write, number: a.Number})
-			default:
-				m.down = append(m.down, message{kind: "recall", leases: a.Dirs})
-				for _, dir := range a.Dirs {
-					if lease := [2]uint64{uint64(m.sid[0]), uint64(dir)}; w.wanted[lease].IsZero() {
-						w.wanted[lease] = w.now
-					}
+		switch m := w.mounts[a.SID[0]-1]; a.Kind {
+		case BeginTurn:
+			w.beginTurn(m, a)
+		case TurnOver:
+			w.turns = slices.DeleteFunc(w.turns, func(u *modelTurn) bool { return u.Turn == a.Turn })
+		case Grant:
+			m.given++
+			m.down = append(m.down, message{kind: "grant", dirs: a.Dirs, write: a.Write, number: a.Number, open: a.Open})
+		case Recall:
+			m.down = append(m.down, message{kind: "recall", dirs: a.Dirs, hold: a.Length})
+			for _, dir := range a.Dirs {
+				if lease := [2]uint64{uint64(m.sid[0]), uint64(dir)}; w.wanted[lease].IsZero() {
+					w.wanted[lease] = w.now
 				}
 			}
+		default:
+			w.failf("%+v", a)
 		}
 	}
 }
 
-// lead has the leader take the next message of a mount, or finish something.
+// lead has the leader take the next message of a mount, or finish a request.
 func (w *world) lead(m *node) {
 	if len(w.visits) > 0 && w.rnd.IntN(w.slow) == 0 {
 		w.finish(w.rnd.IntN(len(w.visits)))
@@ -124,122 +140,108 @@ func (w *world) lead(m *node) {
 	}
 	ask := m.up[0]
 	m.up = m.up[1:]
-	if ask.kind == "returned" {
-		w.table.ReturnLeases(w.now, m.sid, ask.number, ask.leases)
-		defer w.tell(nil)
-		for _, dir := range ask.leases {
-			delete(w.wanted, [2]uint64{uint64(m.sid[0]), uint64(dir)})
-		}
-		return
-	}
-	if w.leadAtDistance(m, &ask) {
-		return
-	}
-	switch v := w.beginAccess(m, ask); {
-	case v != nil:
-		w.visits = append(w.visits, visit{v, m, ask, message{value: w.applied[ask.dir], grants: m.given}})
-	case w.turns[ask.turn] != nil:
-		w.t.Fatalf("a turn waits for a lease")
-	case ask.kind == "journal":
-		w.t.Fatalf("a change made under a lease is refused")
-	case ask.kind == "commit":
-		m.down = append(m.down, message{kind: "leased", dir: ask.dir})
-	default: // waits, and lets others pass
-		m.up = append(m.up, ask)
+	switch ask.kind {
+	case "returned":
+		w.takeBack(m, ask)
+	case "close":
+		w.table.Opens.Remove(m.sid, uint64(ask.open[0]))
+	case "release":
+		w.tell(w.table.ReleaseTurn(w.now, m.sid, ask.number))
+	case "turn":
+		w.queueTurn(m, ask)
+	case "unused", "upgrade", "free":
+		w.prefetch(m, ask)
+	case "get":
+		w.beginGet(m, ask)
+	default:
+		w.beginCommit(m, ask)
 	}
 }
 
-func (w *world) beginAccess(m *node, ask message) *Access {
-	dirs := []lcfs.Ino{ask.dir}
-	if ask.kind == "commit" || ask.kind == "journal" {
-		v, actions := w.table.BeginCommit(w.now, m.sid, w.rnd.Uint64(), commitOn(ask.dir, ask.dir), dirs)
-		if w.tell(actions); v != nil && w.rnd.IntN(4) == 0 {
+func (w *world) takeBack(m *node, back message) {
+	w.noteOpen(m, back.open)
+	w.table.ReturnLeases(w.now, m.sid, back.number, back.dirs)
+	for _, dir := range back.dirs {
+		delete(w.wanted, [2]uint64{uint64(m.sid[0]), uint64(dir)})
+	}
+	w.tell(nil)
+}
+
+func (w *world) noteOpen(m *node, files []lcfs.Ino) {
+	for _, ino := range files {
+		w.table.Opens.Add(m.sid, Opened{Ino: ino, Dir: homeOf(ino)})
+	}
+}
+
+func (w *world) beginGet(m *node, ask message) {
+	v, recalls := w.table.BeginAccess(w.now, m.sid, ask.write, ask.dirs)
+	if w.tell(recalls); v == nil {
+		if ask.turn != nil && !ask.turn.ended {
+			w.failf("a running turn waits for a lease")
+		}
+		w.queueTurn(m, ask)
+		return
+	}
+	w.tell(w.table.GiveLeases(w.now, v))
+	w.noteOpen(m, ask.open)
+	rows := message{value: w.applied[ask.dirs[0]], grants: m.given}
+	w.visits = append(w.visits, visit{Access: v, from: m, ask: ask, rows: rows})
+}
+
+func (w *world) beginCommit(m *node, ask message) {
+	c := commitOn(ask.dirs[0], ask.dirs[0])
+	if ask.op != nil {
+		c.Inodes = nil
+		for _, ino := range ask.op.inodes() {
+			c.Inodes = append(c.Inodes, commitOn(ino, homeOf(ino)).Inodes...)
+		}
+	}
+	v, recalls := w.table.BeginCommit(w.now, m.sid, w.rnd.Uint64(), c, ask.dirs)
+	switch w.tell(recalls); {
+	case v != nil:
+		if ask.series {
 			v.ContinueSeries()
 		}
-		return v
+		isRead := func(u *modelTurn) bool { return u.session.sid == m.sid && u.hasBegun() && !u.Firm }
+		isBesideRead := slices.ContainsFunc(w.turns, isRead)
+		w.visits = append(w.visits, visit{Access: v, from: m, ask: ask, isBesideRead: isBesideRead})
+	case ask.kind == "journal":
+		w.failf("a change made under a lease is refused")
+	default:
+		m.down = append(m.down, message{kind: "leased", op: ask.op})
 	}
-	v, actions := w.table.BeginAccess(w.now, m.sid, ask.kind == "alone", dirs)
-	if w.tell(actions); v != nil {
-		w.tell(w.table.GiveLeases(w.now, v))
-	}
-	return v
 }
 
 func (w *world) finish(i int) {
-	if v := w.visits[i]; v.write { // a mount's changes are made in their order
-		i = slices.IndexFunc(w.visits, func(o visit) bool { return o.from == v.from && o.write })
+	if v := w.visits[i]; v.ask.isCommit() { // a mount's changes are made in their order
+		i = slices.IndexFunc(w.visits, func(o visit) bool { return o.from == v.from && o.ask.isCommit() })
 	}
 	v := w.visits[i]
 	w.visits = slices.Delete(w.visits, i, i+1)
-	answer, ok := message{kind: "rows", dir: v.ask.dir}, true
-	if v.ask.kind == "commit" || v.ask.kind == "journal" {
-		if answer.kind, ok = "done", v.ask.value == w.applied[v.ask.dir]+1; ok {
-			w.applied[v.ask.dir]++
-			w.checkTurnsHold(v)
-		} else if answer.kind = "stale"; v.ask.kind == "journal" {
-			w.t.Fatalf("a change made under a lease is made from old rows")
-		}
+	answer := message{kind: "rows", op: v.ask.op, value: v.rows.value, grants: v.rows.grants}
+	if v.ask.isCommit() {
+		answer.kind, answer.value = w.apply(v), v.ask.value
 	}
-	answer.value = w.applied[v.ask.dir]
-	if v.ask.kind == "get" {
-		answer.value, answer.grants = v.rows.value, v.rows.grants
-	}
+	w.tell(w.table.EndAccess(w.now, v.Access, answer.kind != "stale"))
 	v.from.down = append(v.from.down, answer)
-	w.tell(w.table.EndAccess(w.now, v.Access, ok))
+	if v.ask.turn != nil && !v.ask.firm {
+		w.tell(w.table.EndTurn(w.now, v.ask.turn))
+	}
 }
 
-// hear has a mount take its next message.
-func (w *world) hear(m *node) {
-	if len(m.down) == 0 {
-		return
-	}
-	d := m.down[0]
-	m.down = m.down[1:]
-	switch d.kind {
-	case "grant":
-		m.got++
-		if m.number = d.number; m.number != 0 {
-			m.begin()
-		}
-		for _, dir := range d.leases {
-			if _, had := m.leases[dir]; !had {
-				delete(m.known, dir)
-				m.begun[dir]++
-				m.grantOf[dir] = m.got
-			}
-			m.leases[dir] = d.write
-		}
-	case "recall":
-		for _, dir := range d.leases {
-			if m.leases[dir] {
-				m.returning = append(m.returning, dir)
-			} else {
-				m.up = append(m.up, message{kind: "returned", leases: []lcfs.Ino{dir}})
-			}
-			delete(m.leases, dir)
-		}
+// apply applies a commit unless it was made from old rows, and returns the kind of the answer.
+func (w *world) apply(v visit) string {
+	switch dir := v.ask.dirs[0]; {
+	case v.ask.kind == "data":
+	case v.ask.value == w.applied[dir]+1:
+		w.applied[dir]++
+	case v.ask.kind == "journal":
+		w.failf("a change made under a lease is made from old rows")
 	default:
-		w.answered(m, d)
+		return "stale"
 	}
-	if len(m.returning) > 0 && len(m.journal) == 0 {
-		back := message{kind: "returned", leases: m.returning}
-		if slices.Contains(m.returning, lcfs.WholeVolume) {
-			back.number = m.number
-		}
-		m.up, m.returning = append(m.up, back), nil
-	}
-}
-
-// begin forgets all leases, and what was known under them but for what it has changed since.
-func (m *node) begin() {
-	clear(m.leases)
-	for dir := range lcfs.Ino(4) {
-		if !slices.ContainsFunc(m.journal, func(c message) bool { return c.dir == dir }) {
-			delete(m.known, dir)
-		}
-		m.begun[dir]++
-		m.grantOf[dir] = m.got
-	}
+	w.checkTurnsHold(v)
+	return "done"
 }
 
 // comeAndGo begins the session of a mount, or ends it if nothing of it is under way.
@@ -250,108 +252,70 @@ func (w *world) comeAndGo(m *node) {
 		w.table.BeginWake(m.sid)
 		w.table.Claim(w.now, m.sid, nil)
 		m.there = true
-	case m.asked == nil && m.retry == 0 && len(m.up)+len(m.down)+len(m.journal)+len(m.returning) == 0 &&
-		!slices.ContainsFunc(w.visits, func(v visit) bool { return v.from == m }):
+	case m.isIdle():
 		w.table.ForgetSession(m.sid)
-		w.endTurns(func(u *Turn) bool { return u.session.sid == m.sid })
-		m.begin()
-		m.there = false
-		for lease := range w.wanted {
-			if lease[0] == uint64(m.sid[0]) {
-				delete(w.wanted, lease)
-			}
+		w.table.Opens.Replace(m.sid, nil)
+		m.forgetLeases()
+		m.there, m.files = false, [2]openFile{}
+	}
+	w.tell(nil)
+}
+
+// step lets the leader, a mount or one of its programs do one thing.
+func (w *world) step(m *node) {
+	switch n := w.rnd.IntN(12); {
+	case n < 4:
+		w.lead(m)
+	case n < 8:
+		w.hear(m)
+	case n < 10:
+		w.work(m)
+	case n < 11:
+		w.useFile(m, &m.files[w.rnd.IntN(len(m.files))])
+	default:
+		w.endHolds(m)
+	}
+	m.returnIfFlushed()
+}
+
+// checkNoDeadlock stops the clock, and lets the mounts finish what they have begun. So no timeout
+// hides a cycle, or a queue that the table forgets to advance.
+func (w *world) checkNoDeadlock() {
+	w.isClosing = true
+	isBusy := func(m *node) bool { return !m.isIdle() }
+	for steps := 0; slices.ContainsFunc(w.mounts, isBusy) || len(w.turns) > 0; steps++ {
+		if steps == 100_000 {
+			w.failf("deadlock: %d turns wait, %d leases are recalled", len(w.turns), len(w.wanted))
+		}
+		w.step(w.mounts[w.rnd.IntN(len(w.mounts))])
+	}
+}
+
+// checkNoStarvation fails if an operation has waited for longer than limit.
+func (w *world) checkNoStarvation(m *node, limit time.Duration) {
+	for _, op := range [...]*operation{m.op, m.files[0].op, m.files[1].op} {
+		if op != nil && w.now.Sub(op.began) > limit {
+			w.failf("starvation: mount %d has waited for %v, for inodes %v", m.sid[0], limit, op.inodes())
 		}
 	}
 }
 
-func (w *world) answered(m *node, d message) {
-	if len(m.journal) > 0 && d.kind == "done" && m.journal[0].dir == d.dir {
-		m.journal = m.journal[1:]
-		return
+func (w *world) keepAlive() {
+	for _, m := range w.mounts {
+		w.table.RecordKeepAlive(w.now, m.sid, false)
 	}
-	ask := *m.asked
-	if m.asked = nil; d.kind == "leased" || d.kind == "stale" {
-		m.retry = d.dir
-	}
-	switch {
-	case d.kind == "rows" && d.value < ask.floor:
-		w.t.Fatalf("a request shows %d of directory %d, after somebody was told of %d", d.value, d.dir, ask.floor)
-	case d.kind == "rows": // maybe before the one who has made the change hears of it
-		w.told[d.dir] = max(w.told[d.dir], d.value)
-	case d.kind == "done":
-		w.told[d.dir] = max(w.told[d.dir], ask.value)
-	}
-	if (d.kind == "rows" || d.kind == "done") && ask.begun == m.begun[d.dir] || d.grants >= max(1, m.grantOf[d.dir]) {
-		m.known[d.dir] = d.value
-	}
+	w.tell(w.table.Decide(w.now))
 }
 
-// work has a program of a mount do something.
-func (w *world) work(m *node) {
-	if m.asked != nil {
-		return
-	}
-	dir := lcfs.Ino(1 + w.rnd.IntN(3))
-	if w.rnd.IntN(w.apart) != 0 {
-		dir = lcfs.Ino(m.sid[0]) // mostly its own
-	}
-	dir = cmp.Or(m.retry, dir)
-	value, known := m.known[dir]
-	write, leased := m.leases[dir]
-	_, alone := m.leases[lcfs.WholeVolume]
-	if alone {
-		write, leased = true, true
-	}
-	ask := message{kind: "get", dir: dir, floor: w.told[dir], begun: m.begun[dir]}
-	switch change := w.rnd.IntN(3) == 0; {
-	case len(m.journal) > 0 && (slices.Contains(m.returning, dir) || slices.Contains(m.returning, lcfs.WholeVolume)):
-		return // waits for what is pending
-	case m.retry != 0:
-		ask.kind, ask.write, m.retry = "turn", true, 0
-	case w.rnd.IntN(20) == 0:
-		m.up = append(m.up, message{kind: []string{"unused", "upgrade"}[w.rnd.IntN(2)], dir: dir})
-		return
-	case !leased && w.rnd.IntN(10) == 0:
-		ask.kind = []string{"free", "turn"}[w.rnd.IntN(2)]
-	case leased && known && value != w.told[dir]:
-		w.t.Fatalf("a mount believes %d of directory %d, after somebody was told of %d", value, dir, w.told[dir])
-	case leased && known && !change:
-		w.local++
-		if alone {
-			w.alone++
-		}
-		return
-	case known && change && write:
-		w.local++
-		m.known[dir]++
-		w.told[dir] = m.known[dir]
-		ask.kind, ask.value = "journal", m.known[dir]
-		m.journal = append(m.journal, ask)
-		m.up = append(m.up, ask)
-		return
-	case known && change:
-		ask.kind, ask.value = "commit", value+1
-	}
-	m.asked = &ask
-	m.up = append(m.up, ask)
-}
-
-// TestMountsSeeOneTruth lets mounts work at random under the decisions of the table. They come and
-// go, so that at times one is alone.
+// TestMountsSeeOneTruth lets slow mounts work at random under the decisions of the table. They come
+// and go, so that at times one is alone.
 func TestMountsSeeOneTruth(t *testing.T) {
 	t.Log("seed", *seed)
-	local, alone, firm := 0, 0, 0
-	for run := range uint64(1000) {
-		w := &world{t: t, rnd: rand.New(rand.NewPCG(*seed, run)), now: time.Unix(1000, 0), applied: map[lcfs.Ino]int{},
-			told: map[lcfs.Ino]int{}, turns: map[*Turn]*modelTurn{},
-			slow: 1 + int(run%20), apart: 1 + int(run%7), wanted: map[[2]uint64]time.Time{}}
-		w.table = New(w.now, 1, nil)
-		for i := range 3 {
-			m := &node{sid: lcfs.SessionID{byte(i + 1)}, leases: map[lcfs.Ino]bool{}, known: map[lcfs.Ino]int{},
-				begun: map[lcfs.Ino]int{}, grantOf: map[lcfs.Ino]int{}}
-			w.mounts = append(w.mounts, m)
-		}
-		for range 2000 {
+	var counts coverage
+	for run := range uint64(600) {
+		w := newWorld(t, run, 3, &counts)
+		w.slow, w.apart = 1+int(run%20), 1+int(run%7)
+		for range 2500 {
 			m := w.mounts[w.rnd.IntN(len(w.mounts))]
 			if !m.there || w.rnd.IntN(100) == 0 {
 				if w.rnd.IntN(50) == 0 || m.there {
@@ -359,17 +323,45 @@ func TestMountsSeeOneTruth(t *testing.T) {
 				}
 				continue
 			}
-			[]func(*node){w.lead, w.lead, w.hear, w.hear, w.work}[w.rnd.IntN(5)](m)
+			w.step(m)
 			w.pass(time.Duration(w.rnd.IntN(100)) * time.Millisecond)
-			for _, m := range w.mounts {
-				w.table.RecordKeepAlive(w.now, m.sid, false)
-			}
-			w.tell(w.table.Decide(w.now))
+			w.keepAlive()
 			w.expireTurns()
 		}
-		local, alone, firm = local+w.local, alone+w.alone, firm+w.firm
+		w.checkNoDeadlock()
 	}
-	if local < 10_000 || alone < 100 || firm < 1000 {
-		t.Errorf("only %d operations under leases, %d of them alone; %d firm turns", local, alone, firm)
+	t.Logf("%+v", counts)
+	if counts.local < 5000 || min(counts.alone, counts.firm, counts.besideOpen, counts.blocked) < 100 {
+		t.Error("the runs miss an interesting case")
+	}
+}
+
+// TestNoMountStarves lets five fast mounts compete without a pause. A round trip takes a few
+// milliseconds, so a hold has several changes. In half of the runs, two directories rotate each
+// between two mounts, and the fifth mount sometimes needs both.
+func TestNoMountStarves(t *testing.T) {
+	t.Log("seed", *seed)
+	var counts coverage
+	for run := range uint64(60) {
+		w := newWorld(t, run, 5, &counts)
+		w.slow, w.apart = 1+int(run%3), 1
+		for i, m := range w.mounts {
+			w.comeAndGo(m)
+			if run%2 == 0 && i > 0 {
+				m.favorite, m.makesSeries = lcfs.Ino(1+i%2), true
+			}
+		}
+		for range 40_000 {
+			m := w.mounts[w.rnd.IntN(len(w.mounts))]
+			w.step(m)
+			w.now = w.now.Add(50 * time.Microsecond)
+			w.expireTurns()
+			w.checkNoStarvation(m, time.Second)
+		}
+		w.checkNoDeadlock()
+	}
+	t.Logf("%+v", counts)
+	if min(counts.kept, counts.firm, counts.besideOpen, counts.blocked) < 100 {
+		t.Error("the runs miss an interesting case")
 	}
 }
