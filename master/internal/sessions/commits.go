@@ -71,7 +71,7 @@ func (t *Table) overtakesFirmTurn(sid lcfs.SessionID, c *meta.Commit, dirs []lcf
 func (t *Table) waitsForTurnOf(u *Turn, sid lcfs.SessionID) bool {
 	s := t.sessions[sid]
 	blocks := func(own *Turn) bool { return own.hasBegun() && own.sharesDir(u) && own.overlaps(u) }
-	return s != nil && slices.ContainsFunc(s.turns, blocks)
+	return s != nil && !u.hasBegun() && slices.ContainsFunc(s.turns, blocks)
 }
 
 // endUsedTurns ends the running turns that a session has used for a commit.

@@ -55,12 +55,8 @@ func (h *hold) renew() { h.place, h.used = h.stopped, 0 }
 // stopHoldIfDone stops the clock of a session that keeps no other session waiting any more. Until
 // then it keeps its place, so that the commits of its flush go first.
 func (t *Table) stopHoldIfDone(now time.Time, s *session) {
-	if len(s.recalled) > 0 || slices.ContainsFunc(s.turns, (*Turn).hasBegun) {
-		return
-	}
-	s.hold.stop(now)
-	for _, u := range s.turns {
-		t.stirQueues(u.Dirs...)
+	if len(s.recalled) == 0 && !slices.ContainsFunc(s.turns, (*Turn).hasBegun) {
+		s.hold.stop(now)
 	}
 }
 

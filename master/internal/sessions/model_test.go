@@ -78,8 +78,6 @@ type visit struct {
 	from *node
 	ask  message
 	rows message // of a get, which reads them first
-	// of a commit: a plain read of its mount had a running turn, so no wide turn has refused it
-	isBesideRead bool
 }
 
 type message struct {
@@ -202,9 +200,7 @@ func (w *world) beginCommit(m *node, ask message) {
 		if ask.series {
 			v.ContinueSeries()
 		}
-		isRead := func(u *modelTurn) bool { return u.session.sid == m.sid && u.hasBegun() && !u.Firm }
-		isBesideRead := slices.ContainsFunc(w.turns, isRead)
-		w.visits = append(w.visits, visit{Access: v, from: m, ask: ask, isBesideRead: isBesideRead})
+		w.visits = append(w.visits, visit{Access: v, from: m, ask: ask})
 	case ask.kind == "journal":
 		w.failf("a change made under a lease is refused")
 	default:

@@ -67,9 +67,6 @@ func (w *world) beginTurn(m *node, a Action) {
 // lease a mount has no rivals, so its turn need not outlast that lease.
 func (w *world) checkTurnsHold(v visit) {
 	for _, u := range w.turns {
-		if u.Wide && v.isBesideRead {
-			continue
-		}
 		isRunning := u.Firm && u.hasBegun() && u.session.sid != v.sid && !u.access.alone && !v.alone
 		isInTurn := func(n meta.Inode) bool {
 			return slices.Contains(u.Inodes, n.Ino) || u.Series && slices.Contains(u.Dirs, n.Home())

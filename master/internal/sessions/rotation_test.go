@@ -212,3 +212,41 @@ func TestMayLoseRace(t *testing.T) {
 		}
 	}
 }
+
+// Session b holds directory 2 again and again, while its change waits in directory 1.
+func TestTurnKeepsPlaceWhileSessionHoldsElsewhere(t *testing.T) {
+	playTurns(t, `
+		0  a series 1 -> a writes [1], a begins
+		0  a end 1    ->
+		0  c series 1 -> a recall [1] 20ms
+		1  b change 1 ->
+		1  b series 2 -> b writes [2], b begins
+		1  b end 2    ->
+		2  d series 2 -> b recall [2] 19ms
+		20 a return 1 -> c writes [1], c begins, c recall [1] 20ms
+		20 a series 1 ->
+		21 c end 1    ->
+		21 b return 2 -> d writes [2], d begins
+		40 c return 1 -> b reads [1], b begins, b recall [1] 20ms`)
+}
+
+// Session a always has a further turn waiting, and keeps its read lease. So its clock never stops.
+func TestOverlappingTurnsUseUpHold(t *testing.T) {
+	playTurns(t, `
+		0  b firm 2   -> b reads [2], b begins
+		20 b end 2    ->
+		20 b return 2 ->
+		50 c open 1   ->
+		50 a change 1 -> a reads [1], a begins
+		50 b firm 1   ->
+		51 a change 1 ->
+		70 a end 1    -> b reads [1], b begins, b recall [1] 20ms`)
+}
+
+func TestPlainReadPassesNoFirmTurn(t *testing.T) {
+	playTurns(t, `
+		0 a series 1 -> a writes [1], a begins
+		0 a return 1 ->
+		1 b read 1   -> b begins
+		2 b commit 1 -> refused`)
+}

@@ -36,9 +36,10 @@ type TurnRequest struct {
 type Turn struct {
 	TurnRequest
 	session *session
-	ticket  uint64  // orders the turns of sessions with the same place
-	isFree  bool    // no lease was in its way when it was last tried
-	access  *Access // nil while the turn waits; stays open, so that no conflicting lease is given
+	place   time.Time // the session's place when it queued the turn; see yieldAfterTurn
+	ticket  uint64    // orders the turns with the same place
+	isFree  bool      // no lease was in its way when it was last tried
+	access  *Access   // nil while the turn waits; stays open, so that no conflicting lease is given
 	ended   bool
 }
 
@@ -60,7 +61,7 @@ func (t *Table) QueueTurn(now time.Time, sid lcfs.SessionID, r TurnRequest) *Tur
 	}
 	t.prepareHold(now, s, r.Hold)
 	t.queues.tickets++
-	u := &Turn{TurnRequest: r, session: s, ticket: t.queues.tickets}
+	u := &Turn{TurnRequest: r, session: s, place: s.hold.place, ticket: t.queues.tickets}
 	isRunning := func(own *Turn) bool { return own.Firm && own.hasBegun() && own.sharesDir(u) }
 	if !r.Write && !r.Firm && slices.ContainsFunc(s.turns, isRunning) {
 		u.Series = false // the read may be a part of that turn's operation
@@ -95,7 +96,7 @@ func (u *Turn) sharesDir(other *Turn) bool {
 
 // compareTurns orders the turns of all queues alike, so that they never wait in a cycle.
 func compareTurns(a, b *Turn) int {
-	return cmp.Or(a.session.hold.place.Compare(b.session.hold.place), cmp.Compare(a.ticket, b.ticket))
+	return cmp.Or(a.place.Compare(b.place), cmp.Compare(a.ticket, b.ticket))
 }
 
 // overlaps reports whether two turns in the queue of one directory share an inode.
@@ -233,9 +234,23 @@ func (t *Table) EndTurn(now time.Time, u *Turn) (actions []Action) {
 		t.retry = t.retry || len(s.turns) == maxTurns
 		s.turns = slices.DeleteFunc(s.turns, isThis)
 		t.Done(s.sid)
+		if u.hasBegun() && s.hold.left(now) == 0 {
+			t.yieldAfterTurn(now, s, u)
+		}
 		if u.hasBegun() && !slices.ContainsFunc(u.Dirs, s.keepsLease) {
 			t.stopHoldIfDone(now, s)
 		}
 	}
 	return append(actions, Action{Kind: TurnOver, SID: u.session.sid, Turn: u})
+}
+
+// yieldAfterTurn sends the later turns in the directories of an ended one to the back, because
+// their session has used up its hold. Its turns in other directories keep their place.
+func (t *Table) yieldAfterTurn(now time.Time, s *session, ended *Turn) {
+	for _, u := range s.turns {
+		if u.ticket > ended.ticket && u.sharesDir(ended) {
+			u.place = now
+			t.stirQueues(u.Dirs...)
+		}
+	}
 }
