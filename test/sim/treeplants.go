@@ -20,7 +20,8 @@ var treePlants = []plant{
 		"if PLANTED { t.dropLease(ino, sid); continue }\n" +
 			"actions = t.recallLease(actions, now, ino, t.dirs[ino].findHolder(sid), true)"},
 	{"tree: a lease is upgraded beside open files", leasesAhead,
-		"|| t.Opens.Elsewhere(ino, sid) {", "|| t.Opens.Elsewhere(ino, sid) && !PLANTED {"},
+		"|| t.Opens.Elsewhere(ino, sid) {\n\t\t\tcontinue\n\t\t}",
+		"|| t.Opens.Elsewhere(ino, sid) && !PLANTED { continue }\nfree.series = PLANTED"},
 	{"tree: a prefetch recalls write leases", "master/internal/mounts/lease.go",
 		"if g.IfFree {",
 		"if g.IfFree && !PLANTED {"},

@@ -31,10 +31,6 @@ func TestSalvageInFullVolume(t *testing.T) {
 			_, err = f.WriteAt(content, 0)
 			return err
 		}
-		for i := range 5 { // only a series gets the write lease at once
-			_, err := away.Open(fmt.Sprint("empty-", i), true)
-			must(t, err)
-		}
 		must(t, write(away, "draft"))
 		s.cutOff(away.ip)
 		_, err := other.Look(".") // ends the session

@@ -18,9 +18,9 @@
 // that it will probably use (prefetch.go).
 //
 // A lease that conflicts with another session's request is recalled first. The directory is then in
-// dispute for two seconds (disputes.go). There, only a mount that makes a series of changes gets
-// the write lease; any other change is committed before its call returns. Read leases come back
-// once the last change is twice as old as their last recall has taken.
+// dispute for two seconds (disputes.go). After a further recall in that time, only a mount that
+// makes a series of changes gets the write lease; any other change is committed before its call
+// returns. Read leases come back once the last change is twice as old as their last recall took.
 //
 // A mount that is the only one awake for a second gets a write lease on lcfs.WholeVolume in place
 // of all its leases. This volume lease follows the same rules, but covers everything. A mount that

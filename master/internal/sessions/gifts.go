@@ -56,7 +56,7 @@ func (t *Table) canGrantWriteLease(now time.Time, ino lcfs.Ino, v *Access) (open
 		return nil, false
 	}
 	if !t.Opens.Elsewhere(ino, v.sid) {
-		return nil, v.series || t.disputes.about(now, ino) == nil
+		return nil, v.series || !t.disputes.isRepeated(now, ino)
 	}
 	if !v.series || t.mayWaitForWriter(v.sid) {
 		return nil, false

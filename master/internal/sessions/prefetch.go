@@ -66,7 +66,7 @@ func (t *Table) UpgradeLeases(now time.Time, sid lcfs.SessionID,
 	if !t.Settled() || !t.acceptsGifts(now, sid) || t.paused {
 		return nil, nil
 	}
-	free := &Access{sid: sid, write: true, series: true}
+	free := &Access{sid: sid, write: true}
 	for _, ino := range dirs {
 		if !t.sessions[sid].keepsLease(ino) || t.disputes.isRepeated(now, ino) || t.Opens.Elsewhere(ino, sid) {
 			continue
