@@ -67,10 +67,10 @@
 //     changes them. A Get with no_lease stands outside: its sender accepts outdated rows.
 //  2. No session gets a lease while a conflicting request of another session is under way.
 //  3. Another session's open file keeps a write lease from a session, unless that one makes a
-//     series
-//     of changes and has itself no file open under another session's write lease. The grant lists
-//     such files, so that the holder keeps their bytes. (The volume lease is given despite open
-//     files: the other sessions are silent then, and their commits recall it when they come back.)
+//     series of changes and has itself no file open under another session's write lease. The grant
+//     lists such files, so that the holder keeps their bytes. (The volume lease is given despite
+//     open files: the other sessions are silent then, and their commits recall it when they come
+//     back.)
 //  4. The leader ends a session only if it has been silent for SilentLimit and blocks another
 //     session, or has been silent for an hour. A session that does not return a lease in time gets
 //     no more answers and counts as silent from then on, so its mount has stopped trusting its

@@ -54,7 +54,7 @@ func (h *hold) renew() { h.place, h.used = h.stopped, 0 }
 
 // stopHoldIfDone stops the clock of a session that keeps no other session waiting any more. Until
 // then it keeps its place, so that the commits of its flush go first.
-func (t *Table) stopHoldIfDone(now time.Time, s *session) {
+func (s *session) stopHoldIfDone(now time.Time) {
 	if len(s.recalled) == 0 && !slices.ContainsFunc(s.turns, (*Turn).hasBegun) {
 		s.hold.stop(now)
 	}
@@ -64,7 +64,7 @@ func (t *Table) stopHoldIfDone(now time.Time, s *session) {
 func (t *Table) prepareHold(now time.Time, s *session, length time.Duration) {
 	h := &s.hold
 	if h.left(now) == 0 {
-		t.stopHoldIfDone(now, s)
+		s.stopHoldIfDone(now)
 	}
 	if !h.began.IsZero() || len(s.turns) > 0 {
 		return

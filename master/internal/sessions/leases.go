@@ -346,7 +346,7 @@ func (t *Table) ReturnLeases(now time.Time, sid lcfs.SessionID, number uint64, d
 		}
 		t.dropLease(ino, sid)
 	}
-	t.stopHoldIfDone(now, s)
+	s.stopHoldIfDone(now)
 }
 
 // Claim replaces a session's directory leases with the ones that its hello claims. That voids

@@ -238,7 +238,7 @@ func (t *Table) EndTurn(now time.Time, u *Turn) (actions []Action) {
 			t.yieldAfterTurn(now, s, u)
 		}
 		if u.hasBegun() && !slices.ContainsFunc(u.Dirs, s.keepsLease) {
-			t.stopHoldIfDone(now, s)
+			s.stopHoldIfDone(now)
 		}
 	}
 	return append(actions, Action{Kind: TurnOver, SID: u.session.sid, Turn: u})
