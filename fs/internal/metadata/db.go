@@ -93,11 +93,13 @@ type DB struct {
 	sessionEnded   chan struct{} // signals that a session has ended
 
 	kernelHolds *shares.Pool
+	fileReads   atomic.Int32 // see CountFileRead
 
 	*cache     // cache.mu also guards the fields below
 	journal    *journal
 	fetch      *fetcher
 	promises   promises
+	kept       *KeptLeases      // nil outside a hold
 	losingName map[lcfs.Ino]int // see KeepBytesForOthers
 	inos       inoRange
 	began      atomic.Uint64 // moment of the last Reset
@@ -334,8 +336,12 @@ func (tx *Tx) releaseClaims() {
 
 // noteChange counts the change that a Tx has made for a program.
 func (tx *Tx) noteChange() {
-	if !tx.bytes {
-		tx.v.series.noteChange(time.Now())
+	if tx.bytes {
+		return
+	}
+	tx.v.series.noteChange(time.Now())
+	if len(tx.homes) > 1 && !isSubset(tx.homes, tx.v.series.together) {
+		tx.v.series.together = tx.homes
 	}
 }
 

@@ -133,7 +133,23 @@ func (f *fetcher) siblingsToPrefetch(n *Node) (files []lcfs.Ino) {
 // canPrefetchExtents reports whether n is a small file whose extents are not cached and can be read
 // at once.
 func (n *Node) canPrefetchExtents() bool {
-	return n.isSmallFile() && n.hasNoPendingChanges() && !n.listed
+	return n.isSmallFile() && n.busy == nil && !n.listed
+}
+
+// fetchBesidePendingChange reads the extents of a small file with a change in the journal, such as
+// a rename, without sending that. The change cannot have touched extents that are not cached, so
+// they still match the digest. It reports whether they are cached now.
+func (f *fetcher) fetchBesidePendingChange(ctx context.Context, ino lcfs.Ino) bool {
+	f.cache.mu.Lock()
+	n := f.cache.nodes[ino]
+	applies := n.canPrefetchExtents() && n.batch != nil
+	f.cache.mu.Unlock()
+	if !applies || f.prefetchExtents(ctx, []lcfs.Ino{ino}) != nil {
+		return false
+	}
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	return n.listed
 }
 
 // firstWindowsOf requests the extents of small files, without their records. Leases cover records,

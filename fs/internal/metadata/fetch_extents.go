@@ -129,6 +129,9 @@ type windowFetch struct {
 
 // fetchWindow reads the extents of one window, and the list of all windows unless it is cached.
 func (f *fetcher) fetchWindow(ctx context.Context, ino lcfs.Ino, i uint32) error {
+	if f.fetchBesidePendingChange(ctx, ino) {
+		return nil
+	}
 	return f.readWhenIdle(ctx, ino, func(n *Node) error {
 		l := &windowFetch{f: f, n: n, ino: ino, want: i, ask: askAll}
 		f.cache.mu.Lock()

@@ -39,7 +39,7 @@ type Entry struct {
 	Name   string
 	Ino    lcfs.Ino
 	Type   uint8  // mode >> 12
-	Plain  bool   // the program seems to want only the name, no attributes; see fetchNextPage
+	Plain  bool   // the entry comes without attributes; see Next and fetchNextPage
 	Cookie uint64 // orders the listing; at least 1<<32, and fixed while the name exists
 	Off    uint64 // offset after this entry, for programs; set by package fusefs
 }
@@ -73,6 +73,12 @@ func (w *DirCursor) currentCookie() uint64 {
 	return w.Page[len(w.Page)-1].Cookie
 }
 
+func (w *DirCursor) omitAttributes() {
+	for i := range w.Page {
+		w.Page[i].Plain = true
+	}
+}
+
 // Has reports whether a listing can continue from cookie at with w.
 func (w *DirCursor) Has(at uint64) bool { return w.From <= at && (at <= w.currentCookie() || w.End) }
 
@@ -103,6 +109,9 @@ func (v *DB) Next(ctx context.Context, dir lcfs.Ino, w *DirCursor) error {
 		case n.complete:
 			at := w.currentCookie()
 			w.From, w.Page, w.End = at, entriesAfterCookie(n.names, at), true
+			if l := v.leases.leaseCovering(n); l != nil && l.kept {
+				w.omitAttributes() // the kernel may not cache them, and they may take longer than the hold
+			}
 		case n.earlier != nil && n.earlier.complete:
 			return tx.requestFetch(func(ctx context.Context) error { return v.fetch.fetchInode(ctx, dir) })
 		case !n.vast:

@@ -20,6 +20,7 @@ type catchUp struct {
 	since    *wire.Since
 	former   *formerLease // nil: the request asks only for names
 	isSeries bool         // the request asks for the write lease
+	partners []uint64     // and for the write leases on these directories
 	names    *nameChanges // of the answer; nil if they are damaged
 }
 
@@ -30,6 +31,9 @@ func (c *cache) newCatchUp(dir lcfs.Ino) *catchUp {
 		isSeries: c.continuesSeries(dir) && c.leases.returning[dir] == nil}
 	if u.former != nil {
 		u.since.Index = u.former.index
+	}
+	if u.isSeries {
+		u.partners = c.listPartners(dir)
 	}
 	n := c.nodes[dir]
 	if names := n.cachedNames(); names != nil && (n.earlier != nil || !c.isLeased(n)) {
@@ -58,6 +62,9 @@ func (f *fetcher) getAndCatchUp(ctx context.Context, g *wire.Get, u *catchUp) (*
 		return f.getRows(ctx, g)
 	}
 	g.Since, g.Series = u.since, u.isSeries && ctx.Value(upkeepKey{}) == nil
+	if g.Series {
+		g.Inodes = append(u.partners, g.Inodes...) // the leader takes the homes of the first ones
+	}
 	rows, at, err := f.getRows(ctx, g)
 	if delta := rows.GetDelta(); delta != nil && u.bringsNames() {
 		u.names = decryptNameChanges(u.keys, u.dir, u.fid, delta.Removed, delta.Added)

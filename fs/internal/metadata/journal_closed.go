@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -92,6 +93,21 @@ func (v *DB) orderAfterClosedFiles(ctx context.Context, tx *Tx) error {
 		return nil
 	}
 	return v.runUnlocked(func() error { return j.commitClosedFiles(ctx, uncarried) })
+}
+
+// carryClosedFiles lets the last batch under recalled leases carry the files that were closed after
+// its last change. They would otherwise need a second commit, while another mount waits.
+func (v *DB) carryClosedFiles(dirs []lcfs.Ino) {
+	j := v.journal
+	isCollecting := j.next != nil && !j.next.isEmpty()
+	if j.closed.files == nil || !isCollecting || j.closed.files.LacksRoom() {
+		return
+	}
+	for _, ino := range j.closed.files.ListClosed() {
+		if n := v.nodes[ino]; isSettled(n) && n.Rec.Nlink > 0 && slices.Contains(dirs, n.Rec.Home()) {
+			v.tryCarry(ino, n)
+		}
+	}
 }
 
 // carryFile adds a closed file to the cargo of the next batch, unless it needs no carrying. It

@@ -36,7 +36,7 @@ type lease struct {
 	disputed     bool // other mounts will probably want it soon
 	kept         bool // it is recalled; see KeepLeases
 	changed      bool // programs have changed an inode that it covers
-	written      int  // bytes of programs; see BeginWrite
+	written      int  // bytes of programs; see NoteWrite
 	lastUse      time.Time
 	writableFrom int64 // the masters' time at which it became a write lease; 0: long ago
 }
@@ -87,6 +87,9 @@ func newLease(write bool, granted grantPoint) *lease {
 
 // vouchesFor reports whether the record of n, which l covers, is current.
 func (l *lease) vouchesFor(n *Node) bool { return l.trusted.precedes(n.checked, n.grants) }
+
+// isContested reports whether other mounts have wanted the lease, just before its grant or since.
+func (l *lease) isContested() bool { return l.disputed || l.kept }
 
 // hasWriteLease reports whether a write lease covers n: no other mount may read or change n.
 func (ls *leases) hasWriteLease(n *Node) bool {
@@ -299,6 +302,7 @@ func (v *DB) recall(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) *Returnin
 			v.fetch.forgetListing(dir)
 		}
 	}
+	v.carryClosedFiles(dirs)
 	r, free := v.leases.recall(dirs)
 	if len(free) > 0 {
 		done(inodeList(free), v.opens.coveredByLeases(free))

@@ -32,6 +32,9 @@ type series struct {
 	length  int
 	last    time.Time // of the last change, plus the time for which operations have waited since
 	written int       // bytes since the last change
+	// the homes of the last change that had several, such as a rename. Its successor needs them
+	// all.
+	together []lcfs.Ino
 }
 
 // isOn reports whether further changes will probably follow at once.
@@ -39,7 +42,7 @@ func (s *series) isOn() bool { return s.length >= seriesLength && time.Since(s.l
 
 func (s *series) noteChange(now time.Time) {
 	if now.Sub(s.last) >= seriesGap {
-		s.length = 0
+		s.length, s.together = 0, nil
 	}
 	s.length, s.last, s.written = s.length+1, now, 0
 }
@@ -66,22 +69,26 @@ func (c *cache) continuesSeries(dir lcfs.Ino) bool {
 	return wasChanged && c.leases.held[dir] == nil && c.series.isOn()
 }
 
-// BeginWrite is called before a program's write that would need a commit of its own without the
-// write lease. In a series, it waits for the mount's next hold. An append counts as a change.
-func (v *DB) BeginWrite(ctx context.Context, ino lcfs.Ino, bytes int, appends bool) error {
-	v.mu.Lock()
-	n, mayRegain := v.nodes[ino], false
-	if n != nil && !n.gone {
-		l, now := v.leases.leaseCovering(n), time.Now()
-		if appends || l == nil || !l.write {
-			v.series.noteChange(now)
-		}
-		if l != nil {
-			l.lastUse, l.changed, l.written = now, true, l.written+bytes
-		}
-		mayRegain = l == nil && v.continuesSeries(n.Rec.Home())
+// listPartners returns the further directories whose write leases a series should get together
+// with the one on dir.
+func (c *cache) listPartners(dir lcfs.Ino) (partners []uint64) {
+	if !slices.Contains(c.series.together, dir) {
+		return nil
 	}
-	v.series.noteWrite(bytes)
+	for _, other := range c.series.together {
+		if other != dir && c.leases.former[other] != nil {
+			partners = append(partners, uint64(other))
+		}
+	}
+	return partners
+}
+
+// RegainLease waits for the mount's next hold, if a series has just lost the write lease on a
+// file. The file's bytes then need no commit of their own.
+func (v *DB) RegainLease(ctx context.Context, ino lcfs.Ino) error {
+	v.mu.Lock()
+	n := v.nodes[ino]
+	mayRegain := n != nil && !n.gone && v.continuesSeries(n.Rec.Home())
 	v.mu.Unlock()
 	if !mayRegain {
 		return nil
@@ -92,12 +99,34 @@ func (v *DB) BeginWrite(ctx context.Context, ino lcfs.Ino, bytes int, appends bo
 	})
 }
 
-// NoteWrite is BeginWrite for any other write.
-func (v *DB) NoteWrite(bytes int) {
+// NoteWrite counts the bytes of a program's write, and reports whether the mount has the file's
+// write lease. An append is a change in the sense of a series, and so is a write that commits
+// itself for lack of that lease.
+func (v *DB) NoteWrite(ino lcfs.Ino, bytes int, appends, mayCommit bool) (owns bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	var l *lease
+	if n := v.nodes[ino]; n != nil && !n.gone {
+		l = v.leases.leaseCovering(n)
+	}
+	owns = l != nil && l.write
+	commits := mayCommit && !owns
+	if appends || commits {
+		v.series.noteChange(time.Now())
+	}
 	v.series.noteWrite(bytes)
+	if l != nil {
+		l.changed, l.written = true, l.written+bytes
+	}
+	if l != nil && l.kept {
+		l.lastUse = time.Now()
+	}
+	return owns
 }
+
+// CountFileRead adds to the programs' reads of file data that are under way. These keep a recalled
+// lease in use. It takes no lock.
+func (v *DB) CountFileRead(n int32) { v.fileReads.Add(n) }
 
 // KeptLeases holds recalled leases that the mount goes on using for a moment.
 type KeptLeases struct {
@@ -106,23 +135,25 @@ type KeptLeases struct {
 }
 
 // KeepLeases begins the recall of leases that the leader lets the mount keep for hold. The caller
-// passes kept to RecallWhenIdle, unless it is nil, and the rest to Recall.
+// passes kept to RecallWhenIdle, unless it is nil, and the rest to Recall. Leases that are recalled
+// during a hold join the ones that are kept already, and go back with the same flush.
 func (v *DB) KeepLeases(dirs []lcfs.Ino, hold time.Duration) (kept *KeptLeases, rest []lcfs.Ino) {
 	if hold <= 0 {
 		return nil, dirs
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	kept = &KeptLeases{leases: map[lcfs.Ino]*lease{}, until: time.Now().Add(min(hold, maxHold))}
 	for _, dir := range dirs {
-		if l := v.leases.held[dir]; l == nil || l.spare {
+		l := v.leases.held[dir]
+		if l == nil || l.spare {
 			rest = append(rest, dir)
-		} else if !l.kept {
-			l.kept, kept.leases[dir] = true, l
+			continue
 		}
-	}
-	if len(kept.leases) == 0 {
-		return nil, rest
+		if v.kept == nil {
+			kept = &KeptLeases{leases: map[lcfs.Ino]*lease{}, until: time.Now().Add(min(hold, maxHold))}
+			v.kept = kept
+		}
+		l.kept, v.kept.leases[dir] = true, l
 	}
 	return kept, rest
 }
@@ -137,6 +168,7 @@ func (v *DB) RecallWhenIdle(kept *KeptLeases, done func(dirs, open []lcfs.Ino)) 
 		time.Sleep(pause)
 		v.mu.Lock()
 	}
+	v.kept = nil
 	var dirs []lcfs.Ino
 	for dir, l := range kept.leases {
 		if v.leases.held[dir] == l { // otherwise the lease has ended in another way
@@ -150,20 +182,24 @@ func (v *DB) RecallWhenIdle(kept *KeptLeases, done func(dirs, open []lcfs.Ino)) 
 // timeUntilIdle returns the time before which kept leases need not go back.
 func (v *DB) timeUntilIdle(kept *KeptLeases) time.Duration {
 	var lastUse time.Time
-	written, isUnused := 0, false
+	written, isUnused, changesAlone := 0, false, false
 	for _, l := range kept.leases {
 		if l.lastUse.After(lastUse) {
 			lastUse = l.lastUse
 		}
 		written, isUnused = written+l.written, isUnused || !l.used
+		if l.changed && !l.write {
+			changesAlone = true
+		}
 	}
-	if written >= holdBytes {
+	needsWriteLease := changesAlone && v.series.isOn() // it comes only after the read lease is back
+	if written >= holdBytes || needsWriteLease {
 		return 0
 	}
 	// An operation that waits in a queue may be waiting for a mount that waits for this one. But
 	// the answer that comes with a lease must get the time to arrive.
 	reads := v.reads[0] + v.reads[1]
-	isReading := reads > v.queuedReads || reads > 0 && isUnused
+	isReading := reads+int(v.fileReads.Load()) > v.queuedReads || reads > 0 && isUnused
 	if isReading || v.journal.hasChangeAloneInFlight() {
 		lastUse = time.Now()
 	}
@@ -179,30 +215,43 @@ func (j *journal) hasChangeAloneInFlight() bool {
 	return false
 }
 
-// awaitReturn makes a Tx wait, once, for the return of a write lease whose hold is over. Its
-// program would otherwise go on without the lease, and delay the return. The flush itself needs
-// only the transactions that do not wait here; the limit of time is for safety.
-func (tx *Tx) awaitReturn(home lcfs.Ino) error {
-	r := tx.v.leases.returning[home]
-	if r == nil || !r.hasWriteLease(home) {
-		return nil
-	}
+// awaitNextHold makes a Tx of a series wait, once, for the write lease that the mount has just
+// lost. Its program would otherwise go on without the lease, and delay the return. The flush itself
+// needs only the transactions that do not wait here.
+func (tx *Tx) awaitNextHold(home lcfs.Ino) error {
+	v := tx.v
 	servesFlush := tx.bytes || tx.keeps != nil
-	mayWait := !servesFlush && !tx.wrote && !tx.hasAwaitedReturn
-	if !mayWait || !tx.v.continuesSeries(home) {
+	mayWait := !servesFlush && !tx.wrote && !tx.hasAwaitedHold
+	if !mayWait || !v.continuesSeries(home) {
 		return nil
 	}
-	tx.hasAwaitedReturn = true
+	tx.hasAwaitedHold = true
+	r := v.leases.returning[home]
 	return tx.requestFetch(func(ctx context.Context) error {
-		defer tx.v.countQueuedRead()()
-		select {
-		case <-r.returned:
-		case <-time.After(maxHold):
-		case <-ctx.Done():
-			return lcfs.E("wait for master", lcfs.Interrupted, ctx.Err())
+		if err := v.awaitReturn(ctx, r); err != nil {
+			return err
 		}
-		return nil
+		v.mu.Lock()
+		u := v.newCatchUp(home)
+		v.mu.Unlock()
+		return v.fetch.fetchPageOfInodes(ctx, []lcfs.Ino{home}, u)
 	})
+}
+
+// awaitReturn waits until leases have gone back, but no longer than a hold may last: a slow flush
+// must not stop the operations that need no lease. r may be nil. mu is not held.
+func (c *cache) awaitReturn(ctx context.Context, r *Returning) error {
+	if r == nil {
+		return nil
+	}
+	defer c.countQueuedRead()()
+	select {
+	case <-r.returned:
+	case <-time.After(maxHold):
+	case <-ctx.Done():
+		return lcfs.E("wait for master", lcfs.Interrupted, ctx.Err())
+	}
+	return nil
 }
 
 // countQueuedRead counts a read that waits for other mounts, until end is called. mu is not held.
@@ -214,4 +263,8 @@ func (c *cache) countQueuedRead() (end func()) {
 	}
 	add(1)
 	return func() { add(-1) }
+}
+
+func isSubset(part, all []lcfs.Ino) bool {
+	return !slices.ContainsFunc(part, func(ino lcfs.Ino) bool { return !slices.Contains(all, ino) })
 }

@@ -39,6 +39,9 @@ func (v *DB) MayCommitLater(ino lcfs.Ino) bool {
 	if n == nil || n.gone || !v.leases.hasWriteLease(n) {
 		return false
 	}
+	if v.leases.leaseCovering(n).isContested() && v.master.Trust() <= 0 {
+		return false // the other mounts have probably ended the session, and close must report that
+	}
 	losesName := n.Rec.Nlink == 0 || v.losingName[ino] > 0
 	return !losesName || !v.leases.isOpenElsewhere(n)
 }

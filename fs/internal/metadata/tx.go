@@ -38,9 +38,10 @@ type Tx struct {
 	projects   projectWork
 	contest    contest
 
-	hasAwaitedReturn bool       // see awaitReturn
-	losingName       []lcfs.Ino // see KeepBytesForOthers
-	heldForKernel    lcfs.Ino   // the inode to which this run has given a kernelHold, or 0
+	homes          []lcfs.Ino // of the changed inodes that the masters know
+	hasAwaitedHold bool       // see awaitNextHold
+	losingName     []lcfs.Ino // see KeepBytesForOthers
+	heldForKernel  lcfs.Ino   // the inode to which this run has given a kernelHold, or 0
 }
 
 func (tx *Tx) beginAttempt() {
@@ -104,6 +105,11 @@ func (tx *Tx) BypassJournal() error {
 // later.
 func (tx *Tx) Owns(n *Node) bool { return tx.v.leases.hasWriteLease(n) }
 
+// OwnsAlone is like Owns, and also requires that no other mount competes for the lease.
+func (tx *Tx) OwnsAlone(n *Node) bool {
+	return tx.Owns(n) && !tx.v.leases.leaseCovering(n).isContested()
+}
+
 // Hidden reports whether no other mount can read n yet.
 func (tx *Tx) Hidden(n *Node) bool { return tx.v.leases.excludesOtherMounts(n) }
 
@@ -132,7 +138,7 @@ func (tx *Tx) KernelTrust() time.Duration {
 func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 	n := tx.v.nodes[ino]
 	if n != nil && !n.gone {
-		if err := tx.awaitReturn(n.Rec.Home()); err != nil {
+		if err := tx.awaitNextHold(n.Rec.Home()); err != nil {
 			return nil, err
 		}
 	}
@@ -226,7 +232,7 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 	if p := v.promises.findByName(tx, parent, name); p != nil {
 		return nil, nil, p.restartTxWhenOver(tx)
 	}
-	if err := tx.awaitReturn(parent); err != nil {
+	if err := tx.awaitNextHold(parent); err != nil {
 		return nil, nil, err
 	}
 	v.fetch.enterDir(parent, false)
@@ -271,7 +277,7 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 func (tx *Tx) requestChild(dir *Node, ino lcfs.Ino, ask func(context.Context) error) error {
 	v, hasFormerLease := tx.v, false
 	if c := v.nodes[ino]; c != nil && !c.gone {
-		if err := tx.awaitReturn(c.Rec.Home()); err != nil {
+		if err := tx.awaitNextHold(c.Rec.Home()); err != nil {
 			return err
 		}
 		hasFormerLease = v.leases.former[c.Rec.Home()] != nil

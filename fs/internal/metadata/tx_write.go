@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"context"
+	"slices"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -25,6 +26,9 @@ const chunkCost = 512
 func (tx *Tx) Edit(n *Node) *meta.Inode {
 	tx.wrote = true
 	tx.v.journal.draft.addNode(n)
+	if home := n.Rec.Home(); !tx.bytes && n.told != 0 && !slices.Contains(tx.homes, home) {
+		tx.homes = append(tx.homes, home)
+	}
 	if n.batch != tx.b {
 		n.batch = tx.b
 		if !tx.bytes {

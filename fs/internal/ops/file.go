@@ -30,7 +30,7 @@ type File struct {
 	Size int64
 	// Quiet says that close need not commit data, so the caller may skip FlushFile. If that changes
 	// later, Write commits its data itself. That would leave a far line idle, so a far mount does
-	// not set Quiet.
+	// not set Quiet. Nor does a mount whose lease rotates.
 	Quiet bool
 
 	project lcfs.ProjectID
@@ -81,7 +81,7 @@ func (o *openFiles) newFile(ctx context.Context, a *Attr, appends bool) (f File,
 		n, err := tx.Inode(ino)
 		if err == nil {
 			f = File{Ino: ino, FID: n.Rec.FID, Heard: heard, Append: appends, Content: tx.ContentVersion(n),
-				Quiet: tx.Owns(n) && !o.space.nearlyFull.Load() && !o.data.IsFar(), project: n.Rec.Project()}
+				Quiet: tx.OwnsAlone(n) && !o.space.nearlyFull.Load() && !o.data.IsFar(), project: n.Rec.Project()}
 			*a = o.inodes.attrOf(tx, n)
 			f.Read, f.Size = a.Read, a.Size
 		}
@@ -154,7 +154,9 @@ func (o *openFiles) Read(ctx context.Context, f File, off int64, dst []byte) (in
 			return 0, err
 		}
 		prefetchNextFiles(o.db, o.data, f.Ino, off)
+		o.db.CountFileRead(1)
 		n, err := o.data.Read(ctx, f.Ino, f.FID, off, dst, size)
+		o.db.CountFileRead(-1)
 		if lcfs.KindOf(err) != lcfs.NotFound || tries == maxReads {
 			return n, err
 		}
@@ -211,12 +213,19 @@ func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, leas
 	return n, err
 }
 
-// announceWrite tells the leases of a write, and may wait for the write lease. Only the end of ctx
-// is an error: the write has its own ways to fail.
+// announceWrite tells the leases of a write, and may wait for the write lease.
 func (o *openFiles) announceWrite(ctx context.Context, f File, bytes int) error {
-	if !f.Quiet && !f.Append {
-		o.db.NoteWrite(bytes)
-	} else if err := o.db.BeginWrite(ctx, f.Ino, bytes, f.Append); lcfs.KindOf(err) == lcfs.Interrupted {
+	owns, needsLease := o.db.NoteWrite(f.Ino, bytes, f.Append, f.Quiet), f.Quiet || f.Append
+	if owns || !needsLease {
+		return nil
+	}
+	return o.regainLease(ctx, f.Ino)
+}
+
+// regainLease is metadata.DB.RegainLease. Only the end of ctx is an error: without the lease, the
+// bytes get a commit of their own.
+func (o *openFiles) regainLease(ctx context.Context, ino lcfs.Ino) error {
+	if err := o.db.RegainLease(ctx, ino); lcfs.KindOf(err) == lcfs.Interrupted {
 		return err
 	}
 	return nil
@@ -302,6 +311,11 @@ func (o *openFiles) Appended() {
 // file's data, so that the next open on any mount sees the data. FlushFile also commits when the
 // disks are nearly full.
 func (o *openFiles) FlushFile(ctx context.Context, f File) error {
+	if o.data.PendingBytes(f.Ino) > 0 {
+		if err := o.regainLease(ctx, f.Ino); err != nil {
+			return err
+		}
+	}
 	err := o.commitUnlessDeferred(ctx, f.Ino)
 	if lcfs.KindOf(err) == lcfs.Interrupted {
 		return err
