@@ -76,7 +76,7 @@ func startCalls(t *testing.T) *rpc.Client {
 	return rpc.NewClient(pipes{out, in})
 }
 
-// call has the child run a method of Calls. Only Read gives a sum.
+// call has the child run a method of Calls. Only Read, ReadKept and Claim give a sum.
 func (r *rig) call(method string, args Args) (Sum, error) {
 	select {
 	case done := <-r.calls.Go("Calls."+method, args, new(Sum), nil).Done:
@@ -96,7 +96,7 @@ type Args struct {
 	Path, To string
 	Offset   int
 	Data     []byte
-	Flags    int // of open, for Save
+	Flags    int // of open, for Open and Save
 }
 
 // Sum is the SHA-256 of a file, as in cluster.Manifest.
@@ -122,9 +122,52 @@ func (c *Calls) Write(a Args, _ *Sum) error {
 
 // Sync syncs and closes the file that Write has kept open.
 func (c *Calls) Sync(a Args, _ *Sum) error {
-	kept, _ := c.open.LoadAndDelete(a.Path)
-	f := kept.(*os.File)
+	f := c.takeKept(a.Path)
 	return errors.Join(f.Sync(), f.Close())
+}
+
+func (c *Calls) takeKept(path string) *os.File {
+	kept, _ := c.open.LoadAndDelete(path)
+	return kept.(*os.File)
+}
+
+// Open opens a file, and keeps it open.
+func (c *Calls) Open(a Args, _ *Sum) error {
+	f, err := os.OpenFile(a.Path, a.Flags, 0o644)
+	if err == nil {
+		c.open.Store(a.Path, f)
+	}
+	return err
+}
+
+// WriteKept writes to the file that Open has kept open.
+func (c *Calls) WriteKept(a Args, _ *Sum) error {
+	kept, _ := c.open.Load(a.Path)
+	_, err := kept.(*os.File).Write(a.Data)
+	return err
+}
+
+// ReadKept reads and closes the file that Open has kept open.
+func (c *Calls) ReadKept(a Args, sum *Sum) error {
+	f := c.takeKept(a.Path)
+	content, err := io.ReadAll(f)
+	*sum = sumOf(content)
+	return errors.Join(err, f.Close())
+}
+
+// Close closes the file that Open has kept open, without a sync.
+func (c *Calls) Close(a Args, _ *Sum) error { return c.takeKept(a.Path).Close() }
+
+// Claim creates a file with O_EXCL, and gives the sum of its bytes. It gives none if the name is
+// taken.
+func (c *Calls) Claim(a Args, sum *Sum) error {
+	a.Flags = os.O_CREATE | os.O_EXCL
+	err := c.Save(a, nil)
+	if errors.Is(err, os.ErrExist) {
+		return nil
+	}
+	*sum = sumOf(a.Data)
+	return err
 }
 
 // Append adds to the end of a file, which may be new.

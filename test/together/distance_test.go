@@ -142,7 +142,7 @@ func (r *rig) shareDirectory() {
 	needed.Wait()
 	stop()
 	r.stopIfFailed()
-	r.checkSharedLog(dir+"/log", written)
+	r.Must(r.checkSharedLog(r.anyMount(), dir+"/log", written))
 	for _, mount := range r.Mounts {
 		r.Must(compareTree(mount, dir, r.now().files))
 	}
@@ -164,18 +164,21 @@ func (r *rig) takeSharedStep(mount, path, text string) error {
 }
 
 // checkSharedLog checks that a log is a merge of the written texts, and adds it to the model.
-func (r *rig) checkSharedLog(path string, written []string) {
-	log, err := os.ReadFile(filepath.Join(r.anyMount(), path))
-	r.Must(err)
+func (r *rig) checkSharedLog(mount, path string, written []string) error {
+	log, err := os.ReadFile(filepath.Join(mount, path))
+	if err != nil {
+		return err
+	}
 	for text := range strings.Lines(string(log)) {
 		i := slices.IndexFunc(written, func(rest string) bool { return strings.HasPrefix(rest, text) })
 		if i < 0 {
-			r.Fatalf("%s has %q, which is no mount's next line:\n%q", path, text, log)
+			return fmt.Errorf("%s has %q, which is no mount's next line:\n%q", path, text, log)
 		}
 		written[i] = written[i][len(text):]
 	}
 	if missing := strings.Join(written, ""); missing != "" {
-		r.Fatalf("%s lacks %q", path, missing)
+		return fmt.Errorf("%s lacks %q", path, missing)
 	}
 	r.owner.store(path, log)
+	return nil
 }

@@ -17,6 +17,10 @@
 // most EINTR from them, so each volume has four further programs, which get such signals and make
 // their system calls themselves (test/harness/signals).
 //
+// In each volume, both mounts also make series of changes in one directory, so that its write lease
+// rotates (series_test.go). They compete for names with O_EXCL, append to a log that both keep
+// open, rename files, and remove files that the other mount has open and then reads.
+//
 // Each volume also has a copier: a machine that has joined, and has no mount (copier_test.go). It
 // puts and gets trees all the time, and changes files through SFTP. In a soak, some puts are
 // killed. Each file must then be old or new, and a later put must remove the drafts.

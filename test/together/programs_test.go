@@ -37,7 +37,8 @@ type write struct {
 	began          time.Time
 }
 
-// startPrograms lets the programs and the copiers work until stop is called, or the test fails.
+// startPrograms lets the programs, the copiers and the series work until stop is called, or the
+// test fails.
 func (r *rig) startPrograms() (stop func()) {
 	var running sync.WaitGroup
 	over := make(chan struct{})
@@ -56,6 +57,11 @@ func (r *rig) startPrograms() (stop func()) {
 			running.Go(func() { p.work(over, fmt.Sprint("program ", i), p.step, longestRest) })
 		}
 		running.Go(func() { v.copier.work(over, "a copier", v.copier.step, copierRest) })
+		for _, area := range areas {
+			r.Must(os.Mkdir(filepath.Join(v.Mounts[0], seriesDir(area)), 0o755))
+		}
+		sharer := v.newProgram(seriesProgram, v.Mounts...)
+		running.Go(func() { sharer.work(over, "a series", sharer.runSeries, longestRest) })
 	}
 	return sync.OnceFunc(func() { close(over); running.Wait() })
 }
