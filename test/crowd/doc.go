@@ -12,7 +12,8 @@
 // time. Each word of a file tells which worker wrote it, and at which position.
 //
 // TestTrouble runs the same in two mounts, and each worker alternates between them. Meanwhile
-// servers and mounts are killed or briefly stopped, and a third mount comes and goes. Programs may
+// servers are killed or briefly stopped, the mounts' processes are stopped, killed or replaced, and
+// a third mount comes and goes. So these events meet a write lease that rotates. Programs may
 // notice only the effects that docs/reference/semantics.md allows: written data must be synced or
 // closed before another mount sees it, and a program that holds a file open may not see another
 // mount's changes to the file.

@@ -13,8 +13,8 @@ import (
 )
 
 // TestTrouble has a crowd in one or two mounts, while servers are killed, all are
-// stopped for moments, and another mount comes and goes, which takes the leases of the
-// others. None of it may show.
+// stopped for moments, workers are killed and replaced, and another mount comes and goes, which
+// takes the leases of the others. None of it may show.
 func TestTrouble(t *testing.T) {
 	c := cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 3, Replicas: 2, Mounts: 3})
 	stopVisitor(t, c)
@@ -26,6 +26,7 @@ func TestTrouble(t *testing.T) {
 				return
 			case <-time.After(time.Duration(rnd.IntN(int(3 * time.Second)))):
 			}
+			takeOver(t, c, rnd.IntN(2), rnd.IntN(2) == 0)
 			injectFault(t, c, rnd)
 			startVisitor(t, c, plan)
 		}

@@ -125,17 +125,23 @@ func pauseRandomly(random *rand.Rand, over <-chan struct{}) bool {
 	}
 }
 
-// takeOver kills or replaces the worker of a mount, and waits for the next one.
+// takeOver kills or replaces the worker of any mount.
 func (r *twinRig) takeOver(random *rand.Rand) {
-	i, kill := random.IntN(len(r.Mounts)), random.IntN(2) == 0
+	takeOver(r.t, r.Cluster, random.IntN(len(r.Mounts)), random.IntN(2) == 0)
+}
+
+// takeOver kills or replaces the worker of mount i, and waits for the next one.
+func takeOver(t *testing.T, c *cluster.Cluster, i int, kill bool) {
 	name := fmt.Sprint("mount-", i+1)
-	r.t.Logf("%s takeover in %s, killed: %v", time.Now().Format("15:04:05.000000"), name, kill)
+	t.Logf("%s takeover in %s, killed: %v", time.Now().Format("15:04:05.000000"), name, kill)
 	if !kill {
-		r.MustRun(r.t, "mount", "--replace", r.Mounts[i])
+		c.MustRun(t, "mount", "--replace", c.Mounts[i])
 		return
 	}
-	cluster.KillProcess(r.Worker(r.t, name))(r.t)
-	r.must(syscall.Statfs(r.Mounts[i], new(syscall.Statfs_t)))
+	cluster.KillProcess(c.Worker(t, name))(t)
+	if err := syscall.Statfs(c.Mounts[i], new(syscall.Statfs_t)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // compareStored compares the twins' trees through a new mount, which has nothing cached.
