@@ -3,6 +3,7 @@ package fs
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"lcfs/fs/internal/metadata"
@@ -45,10 +46,12 @@ func (v sessionEvents) Recalled(dirs []lcfs.Ino, hold time.Duration,
 		return nil
 	}
 	return func() {
-		v.returnLeases(r, done)
+		var later sync.WaitGroup // another mount's flush may wait for a kept read lease
+		defer later.Wait()
 		if kept != nil {
-			v.returnLeases(v.db.RecallWhenIdle(kept, done), done)
+			later.Go(func() { v.returnLeases(v.db.RecallWhenIdle(kept, done), done) })
 		}
+		v.returnLeases(r, done)
 	}
 }
 

@@ -49,11 +49,14 @@
 //
 // The write lease rotates among the mounts that make a series of changes in one directory (package
 // sessions in the master). A mount in a series asks for it with its first request after the last
-// hold, and after a refusal (leases_hold.go). It keeps a recalled lease until the hold is over, no
-// operation uses the lease, or programs have written 1 MiB. Then operations in the directory wait
-// for the return. A kept lease counts as returning in a hello. A far mount asks for a hold of eight
-// round trips, up to 1 s. Its first turn may last 250 ms longer, and each further one twice as
-// long as the one before. A second turn, or one on more than 16 files, covers whole directories.
+// hold, and after a refusal (leases_hold.go). After a rename, it asks for all its directories at
+// once. It keeps recalled leases until the hold is over, no operation uses them, or programs have
+// written 1 MiB, and then returns them with one flush. Operations in their directories wait for the
+// next hold. A kept lease counts as returning in a hello.
+//
+// A far mount asks for a hold of eight round trips, up to 1 s. An operation's first turn may last
+// 250 ms longer, and each further one twice as long as the one before. A second turn, or one on
+// more than 16 files, covers whole directories.
 //
 // Other mounts may have files open under such a lease. Before one of these files loses its last
 // name, the mount commits its bytes (leases_open.go).

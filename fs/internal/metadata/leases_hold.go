@@ -32,8 +32,7 @@ type series struct {
 	length  int
 	last    time.Time // of the last change, plus the time for which operations have waited since
 	written int       // bytes since the last change
-	// the homes of the last change that had several, such as a rename. Its successor needs them
-	// all.
+	// the homes of the last change that had several, such as a rename
 	together []lcfs.Ino
 }
 
