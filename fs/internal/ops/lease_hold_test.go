@@ -106,8 +106,8 @@ func testHoldTakesOneCommit(t *testing.T) {
 	}
 }
 
-// TestCloseAfterFreeze closes a file in a mount that no longer trusts its lease, and has yet to hear
-// that other mounts have ended its session.
+// TestCloseAfterFreeze closes a file in a mount that no longer trusts its lease, and has yet to
+// hear that other mounts have ended its session.
 func TestCloseAfterFreeze(t *testing.T) { harness.RunInVirtualTime(t, testCloseAfterFreeze) }
 
 func testCloseAfterFreeze(t *testing.T) {

@@ -54,7 +54,8 @@
 // One clock measures how long a session keeps others waiting, by leases or by turns (hold.go). It
 // starts with a turn, and stops when the session has returned its recalled leases and ended its
 // turns. A hold is 20 ms on that clock, or what a far mount asks for. A recall says how much of it
-// is left. The mount may keep the lease for that time, as long as its programs use it.
+// is left. The mount may keep the lease for that time, as long as its programs use it. A reader
+// that has waited only briefly gets less.
 //
 // A session keeps its place in the queues until it has used up its hold, or has rested for as long.
 // Its new place is the time at which it last held. So a mount that makes one change goes first,

@@ -19,6 +19,7 @@ type hold struct {
 	length  time.Duration // as the session has last asked for it
 	used    time.Duration // before began
 	began   time.Time     // when the clock started; zero while it stands
+	limit   time.Duration // of the time after began; see start
 	stopped time.Time     // when it last stopped
 }
 
@@ -27,13 +28,17 @@ func (h *hold) left(now time.Time) time.Duration {
 	if h.began.IsZero() {
 		return 0
 	}
-	return max(0, h.length-h.used-now.Sub(h.began))
+	return max(0, min(h.length-h.used, h.limit)-now.Sub(h.began))
 }
 
-// start starts the clock, unless it runs.
-func (h *hold) start(now time.Time) {
+// start starts the clock for a turn, unless it runs. A reader holds only as long as it has waited,
+// or for a quarter of a hold. A mount that polls would otherwise delay each change by a whole one.
+func (h *hold) start(now time.Time, u *Turn) {
 	if h.began.IsZero() {
-		h.began = now
+		h.began, h.limit = now, max(now.Sub(u.queued), h.length/4)
+	}
+	if u.Firm {
+		h.limit = h.length
 	}
 }
 

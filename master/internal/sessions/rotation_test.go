@@ -150,12 +150,22 @@ func TestTurnOnTwoDirectories(t *testing.T) {
 
 func TestReadersDoNotStarveWriter(t *testing.T) {
 	playTurns(t, `
-		0  a read 1   -> a reads [1], a begins
-		0  a end 1    ->
-		1  b series 1 -> a recall [1] 19ms
-		2  c read 1   -> c begins
-		2  c end 1    ->
-		20 a return 1 -> b writes [1], b begins`)
+		0 a read 1   -> a reads [1], a begins
+		0 a end 1    ->
+		1 b series 1 -> a recall [1] 4ms
+		2 c read 1   -> c begins
+		2 c end 1    ->
+		5 a return 1 -> b writes [1], b begins`)
+}
+
+func TestReaderHoldsAsLongAsItHasWaited(t *testing.T) {
+	playTurns(t, `
+		0  a series 1  -> a writes [1], a begins
+		0  a end 1     ->
+		8  b read 1    -> a recall [1] 12ms
+		20 a return 1  -> b reads [1], b begins
+		20 b end 1     ->
+		21 a series 1  -> b recall [1] 11ms`)
 }
 
 func TestGreedySessionGoesToBack(t *testing.T) {

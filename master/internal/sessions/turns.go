@@ -36,6 +36,7 @@ type TurnRequest struct {
 type Turn struct {
 	TurnRequest
 	session *session
+	queued  time.Time
 	place   time.Time // the session's place when it queued the turn; see yieldAfterTurn
 	ticket  uint64    // orders the turns with the same place
 	isFree  bool      // no lease was in its way when it was last tried
@@ -61,7 +62,7 @@ func (t *Table) QueueTurn(now time.Time, sid lcfs.SessionID, r TurnRequest) *Tur
 	}
 	t.prepareHold(now, s, r.Hold)
 	t.queues.tickets++
-	u := &Turn{TurnRequest: r, session: s, place: s.hold.place, ticket: t.queues.tickets}
+	u := &Turn{TurnRequest: r, session: s, queued: now, place: s.hold.place, ticket: t.queues.tickets}
 	isRunning := func(own *Turn) bool { return own.Firm && own.hasBegun() && own.sharesDir(u) }
 	if !r.Write && !r.Firm && slices.ContainsFunc(s.turns, isRunning) {
 		u.Series = false // the read may be a part of that turn's operation
@@ -169,7 +170,7 @@ func (t *Table) tryTurn(now time.Time, u *Turn) []Action {
 		u.Firm, u.Length = false, 0
 	}
 	var gifts []Action
-	u.session.hold.start(now)
+	u.session.hold.start(now, u)
 	if u.session.hold.left(now) > 0 {
 		gifts = t.GiveLeases(now, u.access)
 	}
