@@ -1,6 +1,7 @@
 package master
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -53,5 +54,25 @@ func testUnusedTurnEnds(t *testing.T) {
 	second.get(&wire.Get{Inodes: inodes, Firm: &wire.FirmTurn{Number: 1, Millis: 300}})
 	if waited := time.Since(began); waited < 200*time.Millisecond || waited > time.Second {
 		t.Errorf("the next turn begins after %v", waited)
+	}
+}
+
+// TestGrantListsFileFromHello has a mount reconnect while it has a new file open, whose creation is
+// still pending. The leader cannot know the file's directory from that hello.
+func TestGrantListsFileFromHello(t *testing.T) { inVirtualTime(t, testGrantListsFileFromHello) }
+
+func testGrantListsFileFromHello(t *testing.T) {
+	first, second := startRivals(t)
+	ino := first.newRange()
+	root, _ := first.inode(lcfs.RootIno)
+	dirs, open := []uint64{uint64(lcfs.RootIno)}, []uint64{uint64(ino)}
+	first.connect(&wire.Hello{Acked: first.seq, Leases: true, Write: dirs, Open: open})
+	first.must(commit(create(root, ino, "file")))
+	first.say(&wire.Up{Body: &wire.Up_Returned{Returned: &wire.Returned{Dirs: dirs, Open: open}}})
+
+	second.connect(&wire.Hello{Leases: true})
+	second.get(&wire.Get{Inodes: dirs, Series: true})
+	if grant := second.awaitUnasked().GetGrant(); !grant.GetWrite() || !slices.Equal(grant.Open, open) {
+		t.Errorf("the grant is %v, want a write lease that lists the open inode %d", grant, ino)
 	}
 }

@@ -30,8 +30,8 @@ func NewOpens() *Opens {
 		dirs: map[lcfs.Ino]map[lcfs.SessionID]int{}, freed: map[lcfs.Ino]struct{}{}}
 }
 
-// Add records that the session holds these inodes open; repeats do not count. It skips inodes that
-// are being freed.
+// Add records that the session holds these inodes open. It skips inodes that are being freed. A
+// repeat only adds a directory that was unknown: a hello may list an inode before its first commit.
 func (o *Opens) Add(sid lcfs.SessionID, list ...Opened) {
 	held := o.by[sid]
 	if held == nil {
@@ -39,17 +39,19 @@ func (o *Opens) Add(sid lcfs.SessionID, list ...Opened) {
 		o.by[sid] = held
 	}
 	for _, n := range list {
-		if o.Freeing(n.Ino) {
+		dir, isRepeat := held[n.Ino]
+		if o.Freeing(n.Ino) || dir != 0 {
 			continue
 		}
-		if _, ok := held[n.Ino]; !ok {
-			held[n.Ino] = n.Dir
-			o.count[n.Ino]++
-			if o.dirs[n.Dir] == nil {
-				o.dirs[n.Dir] = map[lcfs.SessionID]int{}
-			}
-			o.dirs[n.Dir][sid]++
+		if isRepeat {
+			o.drop(sid, n.Ino, dir)
 		}
+		held[n.Ino] = n.Dir
+		o.count[n.Ino]++
+		if o.dirs[n.Dir] == nil {
+			o.dirs[n.Dir] = map[lcfs.SessionID]int{}
+		}
+		o.dirs[n.Dir][sid]++
 	}
 }
 
