@@ -175,10 +175,19 @@ func (tx *Tx) isCurrent(n *Node) bool {
 	if n == nil || n.batch != nil {
 		return n != nil
 	}
-	if l := tx.v.leases.leaseCovering(n); l != nil {
-		return l.vouchesFor(n)
+	l, isFresh := tx.v.leases.leaseCovering(n), n.checked >= tx.floor
+	switch {
+	case l == nil:
+		return isFresh
+	case tx.v.mayBeFreed(n):
+		return isFresh && l.vouchesFor(n)
 	}
-	return n.checked >= tx.floor
+	return l.vouchesFor(n)
+}
+
+// mayBeFreed reports whether the masters may free n at any moment. They recall no lease for that.
+func (c *cache) mayBeFreed(n *Node) bool {
+	return !n.gone && n.Rec.Nlink == 0 && !c.opens.preventsFreeing(n.Rec.Ino)
 }
 
 // Inodes fetches many inodes with few requests. An inode that does not exist is no error.

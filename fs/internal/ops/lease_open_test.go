@@ -58,3 +58,27 @@ func testRemovalKeepsBytes(t *testing.T, remove func(*testing.T, *mount), isAfte
 		t.Errorf("the other mount reads %q", got)
 	}
 }
+
+// TestFreedDirectoryGoesStale has a mount read a removed directory under a lease. The masters then
+// free the directory, and recall no lease for that.
+func TestFreedDirectoryGoesStale(t *testing.T) {
+	harness.RunInVirtualTime(t, testFreedDirectoryGoesStale)
+}
+
+func testFreedDirectoryGoesStale(t *testing.T) {
+	w := newWorld(t)
+	remover, reader := w.mount(t, false), w.mount(t, false)
+	dir := remover.create(t, root, "dir", meta.TypeDir|0o755)
+	must(t, remover.names.Open(bg, dir))
+	must(t, remover.Rmdir(bg, root, "dir"))
+	reader.conn.SetTrust(time.Hour)
+	reader.names.Grant([]lcfs.Ino{dir}, false, metadata.Terms{})
+	if a, err := reader.GetAttr(bg, dir); err != nil || a.Nlink != 0 {
+		t.Fatalf("the removed directory has %d links: %v", a.Nlink, err)
+	}
+	remover.names.Close(dir)
+	remover.conn.AwaitReleases()
+	if _, err := reader.GetAttr(bg, dir); lcfs.KindOf(err) != lcfs.Stale {
+		t.Errorf("the freed directory gives %v", err)
+	}
+}
