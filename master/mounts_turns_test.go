@@ -69,10 +69,36 @@ func testGrantListsFileFromHello(t *testing.T) {
 	first.connect(&wire.Hello{Acked: first.seq, Leases: true, Write: dirs, Open: open})
 	first.must(commit(create(root, ino, "file")))
 	first.say(&wire.Up{Body: &wire.Up_Returned{Returned: &wire.Returned{Dirs: dirs, Open: open}}})
+	second.wantGrantToList(ino)
+}
 
-	second.connect(&wire.Hello{Leases: true})
-	second.get(&wire.Get{Inodes: dirs, Series: true})
-	if grant := second.awaitUnasked().GetGrant(); !grant.GetWrite() || !slices.Equal(grant.Open, open) {
-		t.Errorf("the grant is %v, want a write lease that lists the open inode %d", grant, ino)
+// TestGrantListsFileAfterVolumeLease has the return of the volume lease list a new file, whose
+// commit the state does not have yet.
+func TestGrantListsFileAfterVolumeLease(t *testing.T) {
+	inVirtualTime(t, testGrantListsFileAfterVolumeLease)
+}
+
+func testGrantListsFileAfterVolumeLease(t *testing.T) {
+	first, second := startRivals(t)
+	ino := first.newRange()
+	root, _ := first.inode(lcfs.RootIno)
+	made, open := create(root, ino, "file"), []uint64{uint64(ino)}
+	early := commit(create(meta.Inode{Ino: root.Ino, Mode: root.Mode}, ino, "file"))
+	early.Held = open
+	if d := first.do(early); d.Kind == 0 { // a refusal leaves the leader as a commit under way does
+		t.Fatal("a commit from an old record is applied")
+	}
+	first.say(&wire.Up{Body: &wire.Up_Returned{Returned: &wire.Returned{Number: 1, Open: open}}})
+	first.must(commit(made))
+	second.wantGrantToList(ino)
+}
+
+// wantGrantToList asks for the write lease on the root, under which another mount has a file open.
+func (f *fakeMount) wantGrantToList(ino lcfs.Ino) {
+	f.t.Helper()
+	f.connect(&wire.Hello{Leases: true})
+	f.get(&wire.Get{Inodes: []uint64{uint64(lcfs.RootIno)}, Series: true})
+	if grant := f.awaitUnasked().GetGrant(); !grant.GetWrite() || !slices.Equal(grant.Open, []uint64{uint64(ino)}) {
+		f.t.Errorf("the grant is %v, want a write lease that lists the open inode %d", grant, ino)
 	}
 }

@@ -79,12 +79,26 @@ func (o *Opens) drop(sid lcfs.SessionID, ino, dir lcfs.Ino) {
 
 // Replace sets the complete list of inodes that the session holds open.
 func (o *Opens) Replace(sid lcfs.SessionID, list []Opened) {
-	for ino, dir := range o.by[sid] {
-		o.drop(sid, ino, dir)
-	}
-	delete(o.by, sid)
+	o.KeepOnly(sid, list)
 	if len(list) > 0 {
 		o.Add(sid, list...)
+	}
+}
+
+// KeepOnly removes the session's inodes that are not in a list. The others keep their directories,
+// which the list lacks while their first commit is under way.
+func (o *Opens) KeepOnly(sid lcfs.SessionID, list []Opened) {
+	isListed := make(map[lcfs.Ino]bool, len(list))
+	for _, n := range list {
+		isListed[n.Ino] = true
+	}
+	for ino := range o.by[sid] {
+		if !isListed[ino] {
+			o.Remove(sid, uint64(ino))
+		}
+	}
+	if o.Len(sid) == 0 {
+		delete(o.by, sid)
 	}
 }
 
