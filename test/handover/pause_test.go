@@ -39,6 +39,8 @@ func TestSessionEnds(t *testing.T) {
 	}
 	must(t, errors.Join(os.Mkdir(other+"/shared", 0o755), os.WriteFile(m.point+"/shared/log", []byte("old"), 0o644),
 		syncPaths(m.point+"/shared/log"), os.Mkdir(other+"/shared/against-leases", 0o755)))
+	// a read lease of the other mount would have the append refused at first
+	must(t, errors.Join(os.Chmod(m.point+"/shared/log", 0o600), syncPaths(m.point+"/shared/log")))
 	log, err := unix.Open(m.point+"/shared/log", unix.O_WRONLY|unix.O_APPEND|unix.O_CLOEXEC, 0)
 	must(t, err)
 	for _, fd := range fds { // the mount would send these bytes after some seconds
