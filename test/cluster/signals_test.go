@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"slices"
@@ -82,10 +83,12 @@ func wantAnswer(t *testing.T, p *Program, want string) {
 }
 
 // makeUnleasedDir creates a directory in which the first mount gets no write lease, as the second
-// one has a file open there.
-func makeUnleasedDir(t *testing.T, c *Cluster, dir string) {
+// one has a file open there. A series of changes would get the lease all the same, so the second
+// mount also creates the files that the first one needs.
+func makeUnleasedDir(t *testing.T, c *Cluster, dir string, files ...string) {
 	t.Helper()
-	StartShell(t, c.Mounts[1]).Expect(fmt.Sprintf("mkdir %s; exec 7>%[1]s/open", dir), "")
+	script := fmt.Sprintf("mkdir %s; cd %[1]s; touch open %s; exec 7>open", dir, strings.Join(files, " "))
+	StartShell(t, c.Mounts[1]).Expect(script, "")
 	runScript(t, c.Mounts[0], ": >"+dir+"/recalls-the-lease")
 }
 
@@ -167,7 +170,6 @@ func TestSignalsInWait(t *testing.T) {
 // of them, so the appended line is there once.
 func TestSentBytesOutlastHandlers(t *testing.T) {
 	c := newOutageCluster(t, Config{Mounts: 2})
-	makeUnleasedDir(t, c, "d")
 	calls := map[string][2]string{
 		"append": {"O_APPEND", `syswrite F, "line\n"`},
 		"fsync":  {"0", `syswrite F, "line\n" and F->sync`},
@@ -175,6 +177,7 @@ func TestSentBytesOutlastHandlers(t *testing.T) {
 		"unlock": {"0", `flock F, LOCK_EX and syswrite F, "line\n" and flock F, LOCK_UN`},
 		"dsync":  {"O_APPEND | O_SYNC", `syswrite F, "line\n"`},
 	}
+	makeUnleasedDir(t, c, "d", slices.Collect(maps.Keys(calls))...)
 	programs := map[string]*Program{}
 	for name, call := range calls {
 		programs[name] = startPerl(t, c.Mounts[0]+"/d", "INT")
@@ -267,7 +270,6 @@ func TestKillEndsSentChange(t *testing.T) {
 // once, but the next holder of each lock sees their bytes.
 func TestKilledProgramKeepsLocks(t *testing.T) {
 	c := newOutageCluster(t, Config{Mounts: 2})
-	makeUnleasedDir(t, c, "d")
 	const manyFiles = `(map { sysopen $f[$_], "file$_", O_CREAT | O_WRONLY and syswrite $f[$_], "x" } 1..100)[-1]`
 	cases := []struct {
 		name, lock, flags, call string
@@ -280,6 +282,11 @@ func TestKilledProgramKeepsLocks(t *testing.T) {
 		// the kernel reports no signal while this program closes its files
 		{"abort", "abort-lock", "0", `syswrite F, "line\n" and ` + manyFiles + ` and kill "ABRT", $$`, 0},
 	}
+	files := []string{"$(seq -f file%g 100)"}
+	for _, row := range cases {
+		files = append(files, row.name, row.lock)
+	}
+	makeUnleasedDir(t, c, "d", files...)
 	var programs []*Program
 	for _, row := range cases {
 		p := startPerl(t, c.Mounts[0]+"/d")
