@@ -339,6 +339,9 @@ func (c *controlStream) usage() *wire.Usage {
 		out.Sick = append(out.Sick, &wire.SickDisk{Dir: d.Dir, Why: d.Why, Failed: d.Failed, Missing: d.Missing})
 	}
 	for _, d := range u.Disks {
+		if d.BusyPercent > out.BusyPercent {
+			out.BusiestDisk, out.BusyPercent = d.Dir, d.BusyPercent
+		}
 		if d.Full || d.RecentDamages > 0 || d.Stalled > 0 {
 			out.Warnings = append(out.Warnings, &wire.DiskWarning{Dir: d.Dir, Full: d.Full,
 				Damaged: uint64(d.RecentDamages), StallSeconds: uint32(d.Stalled / time.Second)})

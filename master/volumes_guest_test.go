@@ -123,7 +123,7 @@ var revealingProbes = []string{
 	`older{epoch:9 limit:99}`, `members{}`, `changes{from:$SNAPSHOT}`, `list_projects{}`,
 	`find_ruling{projects:$PROJECT}`, `stat_fs{project:$PROJECT}`, `set_lock{what:TEST lock{ino:$FILE length:1}}`,
 	`list_snapshots{}`, `list_edits{}`, `list_edits{since:$SNAPSHOT only:$FILE}`, `find_creators{inodes:$FILE}`,
-	`list_machines{}`, `find_open{inodes:$ORPHAN}`,
+	`list_machines{}`, `find_open{inodes:$ORPHAN}`, `list_locks{ino:$FILE}`,
 	`find_names{dirs:$ROOT deep:true limit:99 inodes:$FILE}`,
 	`find_names{snapshot:$SNAPSHOT dirs:$DIR limit:99 from:$SNAPSHOT}`,
 }
@@ -135,7 +135,8 @@ var meddlingProbes = []string{
 	`get{no_lease:true names{parent:$DIR name:"f"} list{ino:$DIR inodes:true subdirs:true}}`,
 	`set_lock{what:UNLOCK lock{ino:$FILE length:1 owner:$FILE}}`, `set_lock{lock{ino:$DIR length:1 write:true}}`,
 	`cancel_lock{}`, `lease_locks{ino:$FILE}`, `make_room{project:$PROJECT}`, `take_temporary{tag:1}`,
-	`drop_temporary{tag:1}`, `take_clean_up{}`, `hello{}`, `flush_mounts{}`, `list_edits{named:$FILE}`,
+	`drop_temporary{tag:1}`, `take_clean_up{}`, `hello{}`, `flush_mounts{}`, `list_recalls{}`,
+	`list_edits{named:$FILE}`,
 	`command{close_chunk{chunk:$CHUNK}}`, `command{new_range{inodes:1}}`, `command{create_project{}}`,
 	`command{set_project{project:$PROJECT files:1}}`, `command{delete_project{project:$PROJECT}}`,
 	`command{reserve_room{project:$PROJECT need{files:1} want{files:1}}}`,
@@ -171,7 +172,8 @@ func (h *household) isRevealedBy(d *wire.Down) bool {
 			return true
 		}
 	}
-	return d.GetLock() != nil || d.GetStatFs().GetFreeInodes() > 0 || len(d.GetFoundNames().GetNames()) > 0 ||
+	hasLock := d.GetLock() != nil || len(d.GetFileLocks().GetLocks()) > 0
+	return hasLock || d.GetStatFs().GetFreeInodes() > 0 || len(d.GetFoundNames().GetNames()) > 0 ||
 		slices.Contains(slices.Concat(d.GetOlder().GetInodes(), d.GetChanges().GetInodes()), uint64(h.file))
 }
 

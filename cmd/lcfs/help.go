@@ -13,7 +13,7 @@ const widest = 100 // maximum columns of a help text
 
 // groups arranges the commands in 'lcfs --help'. The group without a list takes all others.
 var groups = []struct{ title, commands string }{
-	{"Files:", "mount umount sync snapshot project log undo restore-files clean-up clone info verify warm cache"},
+	{"Files:", "mount umount sync snapshot project log undo restore-files clean-up clone info top verify warm cache"},
 	{"Files without a mount:", "join ls get put rm mv mkdir sftp"},
 	{"Keys and access:", "key format volume"},
 	{"Servers:", "cluster master chunkserver token csi"},

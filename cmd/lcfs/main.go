@@ -24,6 +24,7 @@ import (
 	"lcfs/cmd/lcfs/internal/servercmd"
 	"lcfs/cmd/lcfs/internal/statuscmd"
 	"lcfs/cmd/lcfs/internal/suspend"
+	"lcfs/cmd/lcfs/internal/topcmd"
 	"lcfs/cmd/lcfs/internal/volumecmd"
 )
 
@@ -67,7 +68,7 @@ state-dir, cache-dir and master from there. An option on the command line overri
 	prepareRoot(c)
 	c.AddCommand(slices.Concat(mountcmd.Commands(), servercmd.Commands(newRootCommand), admincmd.Commands(),
 		projectcmd.Commands(), volumecmd.Commands(), filecmd.Commands(), keycmd.Commands(keyfilecmd.Command()),
-		offsitecmd.Commands(), clientcmd.Commands())...)
+		offsitecmd.Commands(), clientcmd.Commands(), topcmd.Commands())...)
 	c.AddCommand(statuscmd.Command(), manualCommand(), cli.VersionCommand())
 	cli.AcceptAllSpellings(c)
 	arrangeHelp(c)

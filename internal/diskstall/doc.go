@@ -6,6 +6,8 @@
 // request of any program. A Meter names its disk after three stalls that have taken 30 seconds of
 // the last two minutes. The verdict ends when fewer than 10 seconds remain in that window.
 //
+// A Meter also measures how busy its disk is, so that the status can name a slow one.
+//
 // # Failure cases
 //
 //   - The disk is busy, with the work of lcfs or of other programs. Writes may wait for long, but

@@ -1,6 +1,7 @@
 package diskstall
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -16,6 +17,8 @@ const (
 	leastStalls = 3
 	namedFrom   = 30 * time.Second // of stalls in the Window
 	namedUntil  = 10 * time.Second
+
+	busyHalfLife = 3 * time.Second
 )
 
 // Meter measures the stalls of one disk. The zero value looks at all devices of the machine. Meter
@@ -35,6 +38,8 @@ type Meter struct {
 	current time.Duration // the silences that count, since a long write last ended
 	stalls  []stall       // in the Window, the oldest first
 	isNamed bool
+	busy    float64   // the share of the recent time in which a write has waited
+	weighed time.Time // up to which busy counts
 }
 
 type stall struct {
@@ -46,6 +51,7 @@ type stall struct {
 func (m *Meter) BeginWrite() (end func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.updateBusy()
 	m.young++
 	if !m.isArmed {
 		m.isArmed = true
@@ -58,6 +64,7 @@ func (m *Meter) BeginWrite() (end func()) {
 func (m *Meter) endWrite(began uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.updateBusy()
 	if began == m.checks {
 		m.young--
 	} else {
@@ -122,4 +129,22 @@ func (m *Meter) judgeStalls() (sum time.Duration) {
 		return 0
 	}
 	return min(sum, Window)
+}
+
+// BusyPercent returns the share of the last seconds in which a write has waited for the disk.
+func (m *Meter) BusyPercent() uint32 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.updateBusy()
+	return uint32(math.Round(100 * m.busy))
+}
+
+// updateBusy adds the time since its last call to the moving average. The caller holds m.mu.
+func (m *Meter) updateBusy() {
+	now := time.Now()
+	kept := math.Exp2(-float64(now.Sub(m.weighed)) / float64(busyHalfLife))
+	m.busy, m.weighed = m.busy*kept, now
+	if m.young+m.old > 0 {
+		m.busy += 1 - kept
+	}
 }

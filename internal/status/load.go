@@ -90,3 +90,39 @@ func listBusiest[T any](all []T, n int, load func(*T) float64) (busy []*T) {
 	slices.SortStableFunc(busy, func(a, b *T) int { return cmp.Compare(load(b), load(a)) })
 	return busy[:min(len(busy), n)]
 }
+
+// BusyDisk is a disk for which writes wait at least half of the time. It is slow, or has much work.
+type BusyDisk struct {
+	Dir     string `json:"dir,omitempty"`
+	Percent uint32 `json:"percent"` // of the last seconds
+}
+
+// NewBusyDisk returns nil if the disk is not busy.
+func NewBusyDisk(dir string, percent uint32) *BusyDisk {
+	if percent < 50 {
+		return nil
+	}
+	return &BusyDisk{dir, min(percent, 100)}
+}
+
+// NotableWait is the least wait of programs, in seconds per second, whose cause is worth a line.
+const NotableWait = 0.05
+
+// Rival is a mount that competes with others for leases.
+type Rival struct {
+	Place   string  `json:"place"`              // HOST:PATH
+	Recalls float64 `json:"recalls_per_second"` // that it causes or suffers
+}
+
+// SlowedMounts returns at most n mounts with rivals, the one that waits longest first.
+func SlowedMounts(all []Mount, n int) (slowed []*Mount) {
+	for i := range all {
+		if len(all[i].Rivals) > 0 && all[i].Traffic != nil {
+			slowed = append(slowed, &all[i])
+		}
+	}
+	slices.SortStableFunc(slowed, func(a, b *Mount) int {
+		return cmp.Compare(b.Traffic.LeaseWait, a.Traffic.LeaseWait)
+	})
+	return slowed[:min(len(slowed), n)]
+}

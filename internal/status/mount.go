@@ -28,6 +28,8 @@ type Mount struct {
 	// Takeover is the last replacement of the mount's process; nil: the leader knows of none.
 	Takeover *Takeover `json:"takeover,omitempty"`
 	Traffic  *Traffic  `json:"traffic,omitempty"`
+	// Rivals has the mounts that compete with this one for leases, if that slows its programs.
+	Rivals []Rival `json:"rivals,omitempty"`
 	// Stopped has the first programs that have lost a lock, and get EIO.
 	Stopped []Program `json:"stopped_programs,omitempty"`
 	Build
@@ -96,6 +98,8 @@ type Traffic struct {
 	Read    uint64 `json:"read_bytes"`
 	Written uint64 `json:"written_bytes"`
 	Rates
+	// LeaseWait is the time that all programs together wait because of other mounts.
+	LeaseWait float64 `json:"lease_wait_seconds_per_second,omitempty"`
 }
 
 // Tally counts the work of programs in one mount since the leader's term began.
@@ -104,11 +108,17 @@ type Tally struct {
 	Failed        uint64                     // operations that ended with an input/output error
 	Count         [tally.Kinds]uint64        // operations
 	Time          [tally.Kinds]time.Duration // total duration of the operations
+	LeaseWait     time.Duration              // the part of Time that other mounts have caused
+	// The leases that the mount has recalled from others, and that they have recalled from it.
+	RecallsCaused, RecallsSuffered uint64
 }
 
 // Add adds o to t.
 func (t *Tally) Add(o *Tally) {
 	t.Read, t.Written, t.Failed = t.Read+o.Read, t.Written+o.Written, t.Failed+o.Failed
+	t.LeaseWait += o.LeaseWait
+	t.RecallsCaused += o.RecallsCaused
+	t.RecallsSuffered += o.RecallsSuffered
 	for k := range t.Count {
 		t.Count[k] += o.Count[k]
 		t.Time[k] += o.Time[k]

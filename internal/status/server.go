@@ -27,6 +27,8 @@ type Master struct {
 	Stalled bool `json:"stalled,omitempty"`
 	// DiskStallSeconds is like DiskWarning.StallSeconds, for the disk of the master's log.
 	DiskStallSeconds uint32 `json:"disk_stall_seconds,omitempty"`
+	// BusyDisk is about the disk of the master's log, and has no directory.
+	BusyDisk *BusyDisk `json:"busy_disk,omitempty"`
 	// CannotStart says why the master, which runs, could not start again.
 	CannotStart string `json:"cannot_start,omitempty"`
 	// Restored says that a master from a later restore answers at Addr. Alive is false then.
@@ -104,6 +106,7 @@ type Chunkserver struct {
 	Overdue     *OverdueScrub `json:"overdue_scrub,omitempty"`
 	Quarantined uint64        `json:"quarantined,omitempty"` // bytes of Used that are in quarantine
 	Warnings    []DiskWarning `json:"disk_warnings,omitempty"`
+	BusyDisk    *BusyDisk     `json:"busy_disk,omitempty"` // the busiest one
 	Build
 	Certificate
 

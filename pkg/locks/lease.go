@@ -105,3 +105,6 @@ func (t *Table) HeldOn(id File) (list []Lock) {
 	}
 	return list
 }
+
+// IsLease reports whether the lock stands for a lease.
+func (l *Lock) IsLease() bool { return l.ID == leaseOwner }

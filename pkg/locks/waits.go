@@ -2,6 +2,7 @@ package locks
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"lcfs/pkg/lcfs"
@@ -190,4 +191,26 @@ func (f *file) collectAwaitedSessions(awaited map[lcfs.SessionID]bool) {
 			return
 		}
 	}
+}
+
+// List returns the first locks on a file, and the first requests that wait for one, at most limit
+// of each. more says that there are further ones.
+func (t *Table) List(id File, limit int) (held, waiting []Lock, more bool) {
+	f := t.files[id]
+	if f == nil {
+		return nil, nil, false
+	}
+	steps := math.MaxInt
+	f.index.visitConflicts(&Lock{Range: lcfs.Range{Len: End}, Write: true}, &search{steps: &steps,
+		skip: func(*Owner, bool) bool { return false },
+		found: func(l *Lock) bool {
+			held = append(held, *l)
+			return len(held) <= limit
+		}})
+	for _, r := range f.waits {
+		if r.Wait && len(waiting) <= limit {
+			waiting = append(waiting, r.Lock)
+		}
+	}
+	return held[:min(len(held), limit)], waiting[:min(len(waiting), limit)], max(len(held), len(waiting)) > limit
 }

@@ -48,6 +48,7 @@ type Counter struct {
 	took                  [Kinds][Buckets]atomic.Uint64
 	time                  [Kinds]atomic.Uint64
 	read, written, failed atomic.Uint64
+	leaseWait             atomic.Int64
 }
 
 // Add counts an operation.
@@ -69,9 +70,13 @@ func (c *Counter) Wrote(n int) { c.written.Add(uint64(n)) }
 // Failed counts an operation whose program got an input/output error.
 func (c *Counter) Failed() { c.failed.Add(1) }
 
+// AddLeaseWait counts time that an operation has waited because of other mounts.
+func (c *Counter) AddLeaseWait(d time.Duration) { c.leaseWait.Add(int64(d)) }
+
 // Sum returns the counts so far.
 func (c *Counter) Sum() *Sum {
-	s := &Sum{Read: c.read.Load(), Written: c.written.Load(), Failed: c.failed.Load()}
+	s := &Sum{Read: c.read.Load(), Written: c.written.Load(), Failed: c.failed.Load(),
+		LeaseWait: time.Duration(c.leaseWait.Load())}
 	for k := range c.took {
 		s.Time[k] = time.Duration(c.time[k].Load())
 		for i := range c.took[k] {
@@ -85,6 +90,7 @@ func (c *Counter) Sum() *Sum {
 type Sum struct {
 	Read, Written uint64                 // bytes
 	Failed        uint64                 // operations that ended with an input/output error
+	LeaseWait     time.Duration          // the part of Time that other mounts have caused
 	Time          [Kinds]time.Duration   // total latency, by kind
 	Took          [Kinds][Buckets]uint64 // operations, by kind and latency bucket
 }
@@ -92,6 +98,7 @@ type Sum struct {
 // Add adds the counts of o.
 func (s *Sum) Add(o *Sum) {
 	s.Read, s.Written, s.Failed = s.Read+o.Read, s.Written+o.Written, s.Failed+o.Failed
+	s.LeaseWait += o.LeaseWait
 	for k := range s.Took {
 		s.Time[k] += o.Time[k]
 		for i := range s.Took[k] {
@@ -107,6 +114,7 @@ func (s *Sum) Since(earlier *Sum) *Sum {
 		return &d
 	}
 	d.Read, d.Written, d.Failed = d.Read-earlier.Read, d.Written-earlier.Written, d.Failed-earlier.Failed
+	d.LeaseWait -= earlier.LeaseWait
 	for k := range d.Took {
 		d.Time[k] -= earlier.Time[k]
 		for i := range d.Took[k] {

@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101, 0}
 }
 
 type EnrolRequest struct {
@@ -631,6 +631,8 @@ type Up struct {
 	//	*Up_FindOpen
 	//	*Up_TakeCleanUp
 	//	*Up_FindNames
+	//	*Up_ListRecalls
+	//	*Up_ListLocks
 	Body          isUp_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -948,6 +950,24 @@ func (x *Up) GetFindNames() *FindNames {
 	return nil
 }
 
+func (x *Up) GetListRecalls() *ListRecalls {
+	if x != nil {
+		if x, ok := x.Body.(*Up_ListRecalls); ok {
+			return x.ListRecalls
+		}
+	}
+	return nil
+}
+
+func (x *Up) GetListLocks() *ListLocks {
+	if x != nil {
+		if x, ok := x.Body.(*Up_ListLocks); ok {
+			return x.ListLocks
+		}
+	}
+	return nil
+}
+
 type isUp_Body interface {
 	isUp_Body()
 }
@@ -1068,6 +1088,14 @@ type Up_FindNames struct {
 	FindNames *FindNames `protobuf:"bytes,39,opt,name=find_names,json=findNames,proto3,oneof"` // Down.kind: Stale
 }
 
+type Up_ListRecalls struct {
+	ListRecalls *ListRecalls `protobuf:"bytes,43,opt,name=list_recalls,json=listRecalls,proto3,oneof"`
+}
+
+type Up_ListLocks struct {
+	ListLocks *ListLocks `protobuf:"bytes,44,opt,name=list_locks,json=listLocks,proto3,oneof"`
+}
+
 func (*Up_Hello) isUp_Body() {}
 
 func (*Up_KeepAlive) isUp_Body() {}
@@ -1126,6 +1154,10 @@ func (*Up_TakeCleanUp) isUp_Body() {}
 
 func (*Up_FindNames) isUp_Body() {}
 
+func (*Up_ListRecalls) isUp_Body() {}
+
+func (*Up_ListLocks) isUp_Body() {}
+
 type Down struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`     // of the Up that this answers; 0 = unasked
@@ -1161,6 +1193,9 @@ type Down struct {
 	//	*Down_MountsFlushed
 	//	*Down_OpenFiles
 	//	*Down_FoundNames
+	//	*Down_Recalls
+	//	*Down_FileLocks
+	//	*Down_Waiting
 	//	*Down_Lock
 	//	*Down_RecallLocks
 	Body          isDown_Body `protobuf_oneof:"body"`
@@ -1474,6 +1509,33 @@ func (x *Down) GetFoundNames() *FoundNames {
 	return nil
 }
 
+func (x *Down) GetRecalls() *Recalls {
+	if x != nil {
+		if x, ok := x.Body.(*Down_Recalls); ok {
+			return x.Recalls
+		}
+	}
+	return nil
+}
+
+func (x *Down) GetFileLocks() *FileLocks {
+	if x != nil {
+		if x, ok := x.Body.(*Down_FileLocks); ok {
+			return x.FileLocks
+		}
+	}
+	return nil
+}
+
+func (x *Down) GetWaiting() uint64 {
+	if x != nil {
+		if x, ok := x.Body.(*Down_Waiting); ok {
+			return x.Waiting
+		}
+	}
+	return 0
+}
+
 func (x *Down) GetLock() *Lock {
 	if x != nil {
 		if x, ok := x.Body.(*Down_Lock); ok {
@@ -1600,6 +1662,18 @@ type Down_FoundNames struct {
 	FoundNames *FoundNames `protobuf:"bytes,39,opt,name=found_names,json=foundNames,proto3,oneof"`
 }
 
+type Down_Recalls struct {
+	Recalls *Recalls `protobuf:"bytes,43,opt,name=recalls,proto3,oneof"`
+}
+
+type Down_FileLocks struct {
+	FileLocks *FileLocks `protobuf:"bytes,44,opt,name=file_locks,json=fileLocks,proto3,oneof"`
+}
+
+type Down_Waiting struct {
+	Waiting uint64 `protobuf:"varint,45,opt,name=waiting,proto3,oneof"` // unasked: the id of a Get that has waited a second for other mounts
+}
+
 type Down_Lock struct {
 	Lock *Lock `protobuf:"bytes,20,opt,name=lock,proto3,oneof"` // answers SetLock with TEST: a conflicting lock, if there is one
 }
@@ -1659,6 +1733,12 @@ func (*Down_MountsFlushed) isDown_Body() {}
 func (*Down_OpenFiles) isDown_Body() {}
 
 func (*Down_FoundNames) isDown_Body() {}
+
+func (*Down_Recalls) isDown_Body() {}
+
+func (*Down_FileLocks) isDown_Body() {}
+
+func (*Down_Waiting) isDown_Body() {}
 
 func (*Down_Lock) isDown_Body() {}
 
@@ -3193,6 +3273,7 @@ type Rows struct {
 	Grants        uint64                 `protobuf:"varint,8,opt,name=grants,proto3" json:"grants,omitempty"` // the leader read the rows after it had sent this many Grants on the stream
 	Tree          []*Listing             `protobuf:"bytes,9,rep,name=tree,proto3" json:"tree,omitempty"`
 	Delta         *Delta                 `protobuf:"bytes,10,opt,name=delta,proto3" json:"delta,omitempty"`
+	Contested     bool                   `protobuf:"varint,11,opt,name=contested,proto3" json:"contested,omitempty"` // the Get has waited for other mounts, or they compete for its directories
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3295,6 +3376,13 @@ func (x *Rows) GetDelta() *Delta {
 		return x.Delta
 	}
 	return nil
+}
+
+func (x *Rows) GetContested() bool {
+	if x != nil {
+		return x.Contested
+	}
+	return false
 }
 
 type FileRow struct {
@@ -4937,6 +5025,7 @@ type Result struct {
 	Reservation   *Reservation           `protobuf:"bytes,5,opt,name=reservation,proto3" json:"reservation,omitempty"` // answers ReserveRoom
 	Freed         []uint64               `protobuf:"varint,9,rep,packed,name=freed,proto3" json:"freed,omitempty"`     // inodes that no longer exist: the commit took effect without their changes
 	Scarce        bool                   `protobuf:"varint,10,opt,name=scarce,proto3" json:"scarce,omitempty"`         // the masters may soon refuse commits that add rows: confirm none before its result
+	Contested     bool                   `protobuf:"varint,11,opt,name=contested,proto3" json:"contested,omitempty"`   // the commit had no write lease, and mounts compete for its directories
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5016,6 +5105,13 @@ func (x *Result) GetFreed() []uint64 {
 func (x *Result) GetScarce() bool {
 	if x != nil {
 		return x.Scarce
+	}
+	return false
+}
+
+func (x *Result) GetContested() bool {
+	if x != nil {
+		return x.Contested
 	}
 	return false
 }
@@ -6836,6 +6932,413 @@ func (x *OpenFiles) GetOwn() uint64 {
 	return 0
 }
 
+// ListRecalls asks which mounts of the volume have lately recalled one another's leases. It recalls none.
+type ListRecalls struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRecalls) Reset() {
+	*x = ListRecalls{}
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRecalls) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRecalls) ProtoMessage() {}
+
+func (x *ListRecalls) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRecalls.ProtoReflect.Descriptor instead.
+func (*ListRecalls) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+}
+
+type Recalls struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dirs          []*ContestedDir        `protobuf:"bytes,1,rep,name=dirs,proto3" json:"dirs,omitempty"`     // at most 32; those of the mount that asks come first
+	Rivals        []*Rival               `protobuf:"bytes,2,rep,name=rivals,proto3" json:"rivals,omitempty"` // of the mount that asks
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recalls) Reset() {
+	*x = Recalls{}
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recalls) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recalls) ProtoMessage() {}
+
+func (x *Recalls) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recalls.ProtoReflect.Descriptor instead.
+func (*Recalls) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *Recalls) GetDirs() []*ContestedDir {
+	if x != nil {
+		return x.Dirs
+	}
+	return nil
+}
+
+func (x *Recalls) GetRivals() []*Rival {
+	if x != nil {
+		return x.Rivals
+	}
+	return nil
+}
+
+type ContestedDir struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ino           uint64                 `protobuf:"varint,1,opt,name=ino,proto3" json:"ino,omitempty"`
+	PerSecond     float64                `protobuf:"fixed64,2,opt,name=per_second,json=perSecond,proto3" json:"per_second,omitempty"` // recalls
+	Mounts        []*Rival               `protobuf:"bytes,3,rep,name=mounts,proto3" json:"mounts,omitempty"`                          // the first ones, without the mount that asks
+	Count         uint32                 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`                           // of all mounts
+	Own           bool                   `protobuf:"varint,5,opt,name=own,proto3" json:"own,omitempty"`                               // the mount that asks is one of them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ContestedDir) Reset() {
+	*x = ContestedDir{}
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ContestedDir) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ContestedDir) ProtoMessage() {}
+
+func (x *ContestedDir) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ContestedDir.ProtoReflect.Descriptor instead.
+func (*ContestedDir) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+}
+
+func (x *ContestedDir) GetIno() uint64 {
+	if x != nil {
+		return x.Ino
+	}
+	return 0
+}
+
+func (x *ContestedDir) GetPerSecond() float64 {
+	if x != nil {
+		return x.PerSecond
+	}
+	return 0
+}
+
+func (x *ContestedDir) GetMounts() []*Rival {
+	if x != nil {
+		return x.Mounts
+	}
+	return nil
+}
+
+func (x *ContestedDir) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ContestedDir) GetOwn() bool {
+	if x != nil {
+		return x.Own
+	}
+	return false
+}
+
+// Rival is a mount, with the recalls that it has caused or suffered.
+type Rival struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Place         string                 `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"`
+	PerSecond     float64                `protobuf:"fixed64,2,opt,name=per_second,json=perSecond,proto3" json:"per_second,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rival) Reset() {
+	*x = Rival{}
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rival) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rival) ProtoMessage() {}
+
+func (x *Rival) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rival.ProtoReflect.Descriptor instead.
+func (*Rival) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *Rival) GetPlace() string {
+	if x != nil {
+		return x.Place
+	}
+	return ""
+}
+
+func (x *Rival) GetPerSecond() float64 {
+	if x != nil {
+		return x.PerSecond
+	}
+	return 0
+}
+
+// ListLocks asks for the locks on a file, of both kinds, and for the requests that wait. It recalls no lease.
+type ListLocks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ino           uint64                 `protobuf:"varint,1,opt,name=ino,proto3" json:"ino,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLocks) Reset() {
+	*x = ListLocks{}
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLocks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLocks) ProtoMessage() {}
+
+func (x *ListLocks) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
+func (*ListLocks) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *ListLocks) GetIno() uint64 {
+	if x != nil {
+		return x.Ino
+	}
+	return 0
+}
+
+type FileLocks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Locks         []*ListedLock          `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
+	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`           // the file has further locks or requests
+	Unsettled     bool                   `protobuf:"varint,3,opt,name=unsettled,proto3" json:"unsettled,omitempty"` // some mounts have not reported their locks to this leader yet
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileLocks) Reset() {
+	*x = FileLocks{}
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileLocks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileLocks) ProtoMessage() {}
+
+func (x *FileLocks) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileLocks.ProtoReflect.Descriptor instead.
+func (*FileLocks) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+}
+
+func (x *FileLocks) GetLocks() []*ListedLock {
+	if x != nil {
+		return x.Locks
+	}
+	return nil
+}
+
+func (x *FileLocks) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *FileLocks) GetUnsettled() bool {
+	if x != nil {
+		return x.Unsettled
+	}
+	return false
+}
+
+type ListedLock struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lock          *Lock                  `protobuf:"bytes,1,opt,name=lock,proto3" json:"lock,omitempty"`   // without its owner
+	Place         string                 `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"` // HOST:PATH
+	Waits         bool                   `protobuf:"varint,3,opt,name=waits,proto3" json:"waits,omitempty"`
+	Lease         bool                   `protobuf:"varint,4,opt,name=lease,proto3" json:"lease,omitempty"`   // stands for a LockLease
+	Own           bool                   `protobuf:"varint,5,opt,name=own,proto3" json:"own,omitempty"`       // of the mount that asks
+	Silent        bool                   `protobuf:"varint,6,opt,name=silent,proto3" json:"silent,omitempty"` // the leader does not hear that mount
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListedLock) Reset() {
+	*x = ListedLock{}
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListedLock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListedLock) ProtoMessage() {}
+
+func (x *ListedLock) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListedLock.ProtoReflect.Descriptor instead.
+func (*ListedLock) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+}
+
+func (x *ListedLock) GetLock() *Lock {
+	if x != nil {
+		return x.Lock
+	}
+	return nil
+}
+
+func (x *ListedLock) GetPlace() string {
+	if x != nil {
+		return x.Place
+	}
+	return ""
+}
+
+func (x *ListedLock) GetWaits() bool {
+	if x != nil {
+		return x.Waits
+	}
+	return false
+}
+
+func (x *ListedLock) GetLease() bool {
+	if x != nil {
+		return x.Lease
+	}
+	return false
+}
+
+func (x *ListedLock) GetOwn() bool {
+	if x != nil {
+		return x.Own
+	}
+	return false
+}
+
+func (x *ListedLock) GetSilent() bool {
+	if x != nil {
+		return x.Silent
+	}
+	return false
+}
+
 type Snapshots struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Snapshots []*Snapshot            `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // the oldest first
@@ -6852,7 +7355,7 @@ type Snapshots struct {
 
 func (x *Snapshots) Reset() {
 	*x = Snapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6864,7 +7367,7 @@ func (x *Snapshots) String() string {
 func (*Snapshots) ProtoMessage() {}
 
 func (x *Snapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6877,7 +7380,7 @@ func (x *Snapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshots.ProtoReflect.Descriptor instead.
 func (*Snapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Snapshots) GetSnapshots() []*Snapshot {
@@ -6940,7 +7443,7 @@ type Temporary struct {
 
 func (x *Temporary) Reset() {
 	*x = Temporary{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6952,7 +7455,7 @@ func (x *Temporary) String() string {
 func (*Temporary) ProtoMessage() {}
 
 func (x *Temporary) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6965,7 +7468,7 @@ func (x *Temporary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Temporary.ProtoReflect.Descriptor instead.
 func (*Temporary) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Temporary) GetTag() uint64 {
@@ -6984,7 +7487,7 @@ type TakeCleanUp struct {
 
 func (x *TakeCleanUp) Reset() {
 	*x = TakeCleanUp{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6996,7 +7499,7 @@ func (x *TakeCleanUp) String() string {
 func (*TakeCleanUp) ProtoMessage() {}
 
 func (x *TakeCleanUp) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7009,7 +7512,7 @@ func (x *TakeCleanUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeCleanUp.ProtoReflect.Descriptor instead.
 func (*TakeCleanUp) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 type Snapshot struct {
@@ -7028,7 +7531,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7040,7 +7543,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7053,7 +7556,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -7123,7 +7626,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7135,7 +7638,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7148,7 +7651,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -7181,7 +7684,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7193,7 +7696,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7206,7 +7709,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Redo) GetData() []byte {
@@ -7233,7 +7736,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7245,7 +7748,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7258,7 +7761,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -7301,7 +7804,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7313,7 +7816,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7326,7 +7829,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -7355,7 +7858,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7367,7 +7870,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7380,7 +7883,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -7425,7 +7928,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7437,7 +7940,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7450,7 +7953,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Server) GetId() string {
@@ -7510,7 +8013,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7522,7 +8025,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7535,7 +8038,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -7584,7 +8087,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7596,7 +8099,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7609,7 +8112,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -7645,7 +8148,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7657,7 +8160,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7670,7 +8173,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -7711,7 +8214,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7723,7 +8226,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7736,7 +8239,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -7800,7 +8303,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7812,7 +8315,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7825,7 +8328,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -7858,7 +8361,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7870,7 +8373,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7883,7 +8386,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -7906,7 +8409,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7918,7 +8421,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7931,7 +8434,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -7980,7 +8483,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7992,7 +8495,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8005,7 +8508,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Report) GetId() uint64 {
@@ -8232,7 +8735,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8244,7 +8747,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8257,7 +8760,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -8389,7 +8892,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8401,7 +8904,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8414,7 +8917,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -8445,7 +8948,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8457,7 +8960,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8470,7 +8973,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -8517,7 +9020,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8529,7 +9032,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8542,7 +9045,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -8616,6 +9119,8 @@ type Usage struct {
 	FastSeconds    uint64                 `protobuf:"varint,14,opt,name=fast_seconds,json=fastSeconds,proto3" json:"fast_seconds,omitempty"` // of the fast disks; how far back they reach
 	Quarantined    uint64                 `protobuf:"varint,15,opt,name=quarantined,proto3" json:"quarantined,omitempty"`                    // bytes in the quarantine folders
 	Warnings       []*DiskWarning         `protobuf:"bytes,16,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	BusiestDisk    string                 `protobuf:"bytes,17,opt,name=busiest_disk,json=busiestDisk,proto3" json:"busiest_disk,omitempty"`
+	BusyPercent    uint32                 `protobuf:"varint,18,opt,name=busy_percent,json=busyPercent,proto3" json:"busy_percent,omitempty"` // of the recent time, in which a write has waited for that disk
 	Sick           []*SickDisk            `protobuf:"bytes,6,rep,name=sick,proto3" json:"sick,omitempty"`
 	Disks          uint32                 `protobuf:"varint,7,opt,name=disks,proto3" json:"disks,omitempty"`
 	Resting        uint64                 `protobuf:"varint,8,opt,name=resting,proto3" json:"resting,omitempty"`
@@ -8625,7 +9130,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8637,7 +9142,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8650,7 +9155,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -8744,6 +9249,20 @@ func (x *Usage) GetWarnings() []*DiskWarning {
 	return nil
 }
 
+func (x *Usage) GetBusiestDisk() string {
+	if x != nil {
+		return x.BusiestDisk
+	}
+	return ""
+}
+
+func (x *Usage) GetBusyPercent() uint32 {
+	if x != nil {
+		return x.BusyPercent
+	}
+	return 0
+}
+
 func (x *Usage) GetSick() []*SickDisk {
 	if x != nil {
 		return x.Sick
@@ -8778,7 +9297,7 @@ type DiskWarning struct {
 
 func (x *DiskWarning) Reset() {
 	*x = DiskWarning{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8790,7 +9309,7 @@ func (x *DiskWarning) String() string {
 func (*DiskWarning) ProtoMessage() {}
 
 func (x *DiskWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8803,7 +9322,7 @@ func (x *DiskWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskWarning.ProtoReflect.Descriptor instead.
 func (*DiskWarning) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *DiskWarning) GetDir() string {
@@ -8846,7 +9365,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8858,7 +9377,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8871,7 +9390,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -8915,7 +9434,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8927,7 +9446,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8940,7 +9459,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -8988,7 +9507,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9000,7 +9519,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9013,7 +9532,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -9042,7 +9561,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9054,7 +9573,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9067,7 +9586,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -9119,7 +9638,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9131,7 +9650,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9144,7 +9663,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Order) GetId() uint64 {
@@ -9374,7 +9893,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9386,7 +9905,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9399,7 +9918,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 type Attached struct {
@@ -9415,7 +9934,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9427,7 +9946,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9440,7 +9959,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -9488,7 +10007,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9500,7 +10019,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9513,7 +10032,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -9536,7 +10055,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9548,7 +10067,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9561,7 +10080,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -9595,7 +10114,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9607,7 +10126,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9620,7 +10139,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -9652,7 +10171,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9664,7 +10183,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9677,7 +10196,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -9740,7 +10259,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9752,7 +10271,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9765,7 +10284,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -9801,7 +10320,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9813,7 +10332,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9826,7 +10345,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -9854,7 +10373,7 @@ type Offer struct {
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9866,7 +10385,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9879,7 +10398,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Offer) GetChunks() []uint64 {
@@ -9900,7 +10419,7 @@ type Reinstate struct {
 
 func (x *Reinstate) Reset() {
 	*x = Reinstate{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9912,7 +10431,7 @@ func (x *Reinstate) String() string {
 func (*Reinstate) ProtoMessage() {}
 
 func (x *Reinstate) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9925,7 +10444,7 @@ func (x *Reinstate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reinstate.ProtoReflect.Descriptor instead.
 func (*Reinstate) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Reinstate) GetChunks() []*Lack {
@@ -9948,7 +10467,7 @@ type Lack struct {
 
 func (x *Lack) Reset() {
 	*x = Lack{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9960,7 +10479,7 @@ func (x *Lack) String() string {
 func (*Lack) ProtoMessage() {}
 
 func (x *Lack) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9973,7 +10492,7 @@ func (x *Lack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lack.ProtoReflect.Descriptor instead.
 func (*Lack) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Lack) GetChunk() uint64 {
@@ -10020,7 +10539,7 @@ type Reinstated struct {
 
 func (x *Reinstated) Reset() {
 	*x = Reinstated{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10032,7 +10551,7 @@ func (x *Reinstated) String() string {
 func (*Reinstated) ProtoMessage() {}
 
 func (x *Reinstated) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10045,7 +10564,7 @@ func (x *Reinstated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reinstated.ProtoReflect.Descriptor instead.
 func (*Reinstated) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Reinstated) GetReplicas() uint32 {
@@ -10065,7 +10584,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10077,7 +10596,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10090,7 +10609,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -10113,7 +10632,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10125,7 +10644,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10138,7 +10657,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -10227,7 +10746,7 @@ type ShareNoteRequest struct {
 
 func (x *ShareNoteRequest) Reset() {
 	*x = ShareNoteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10239,7 +10758,7 @@ func (x *ShareNoteRequest) String() string {
 func (*ShareNoteRequest) ProtoMessage() {}
 
 func (x *ShareNoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10252,7 +10771,7 @@ func (x *ShareNoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareNoteRequest.ProtoReflect.Descriptor instead.
 func (*ShareNoteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ShareNoteRequest) GetNote() *Note {
@@ -10308,7 +10827,7 @@ type ShareNoteReply struct {
 
 func (x *ShareNoteReply) Reset() {
 	*x = ShareNoteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10320,7 +10839,7 @@ func (x *ShareNoteReply) String() string {
 func (*ShareNoteReply) ProtoMessage() {}
 
 func (x *ShareNoteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10333,7 +10852,7 @@ func (x *ShareNoteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareNoteReply.ProtoReflect.Descriptor instead.
 func (*ShareNoteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ShareNoteReply) GetNotes() []*Note {
@@ -10365,7 +10884,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10377,7 +10896,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10390,7 +10909,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Note) GetTold() []byte {
@@ -10446,7 +10965,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10458,7 +10977,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10471,7 +10990,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListSnapshotsRequest) GetVolume() uint32 {
@@ -10499,7 +11018,7 @@ type RetentionChange struct {
 
 func (x *RetentionChange) Reset() {
 	*x = RetentionChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10511,7 +11030,7 @@ func (x *RetentionChange) String() string {
 func (*RetentionChange) ProtoMessage() {}
 
 func (x *RetentionChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10524,7 +11043,7 @@ func (x *RetentionChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionChange.ProtoReflect.Descriptor instead.
 func (*RetentionChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RetentionChange) GetSchedule() map[string]string {
@@ -10554,7 +11073,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10566,7 +11085,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10579,7 +11098,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -10628,7 +11147,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10640,7 +11159,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10653,7 +11172,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -10688,7 +11207,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10700,7 +11219,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10713,7 +11232,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -10739,7 +11258,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10751,7 +11270,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[131]
+	mi := &file_pkg_wire_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10764,7 +11283,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -10782,7 +11301,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10794,7 +11313,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[132]
+	mi := &file_pkg_wire_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10807,7 +11326,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -10819,7 +11338,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10831,7 +11350,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[133]
+	mi := &file_pkg_wire_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10844,7 +11363,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -10862,7 +11381,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10874,7 +11393,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[134]
+	mi := &file_pkg_wire_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10887,7 +11406,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
 }
 
 type RecordOffsiteRequest struct {
@@ -10906,7 +11425,7 @@ type RecordOffsiteRequest struct {
 
 func (x *RecordOffsiteRequest) Reset() {
 	*x = RecordOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10918,7 +11437,7 @@ func (x *RecordOffsiteRequest) String() string {
 func (*RecordOffsiteRequest) ProtoMessage() {}
 
 func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[135]
+	mi := &file_pkg_wire_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10931,7 +11450,7 @@ func (x *RecordOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{135}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *RecordOffsiteRequest) GetAddress() string {
@@ -11010,7 +11529,7 @@ type OffsiteOutcome struct {
 
 func (x *OffsiteOutcome) Reset() {
 	*x = OffsiteOutcome{}
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11022,7 +11541,7 @@ func (x *OffsiteOutcome) String() string {
 func (*OffsiteOutcome) ProtoMessage() {}
 
 func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[136]
+	mi := &file_pkg_wire_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11035,7 +11554,7 @@ func (x *OffsiteOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteOutcome.ProtoReflect.Descriptor instead.
 func (*OffsiteOutcome) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{136}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *OffsiteOutcome) GetCopyTime() int64 {
@@ -11134,7 +11653,7 @@ type OffsiteLosses struct {
 
 func (x *OffsiteLosses) Reset() {
 	*x = OffsiteLosses{}
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11146,7 +11665,7 @@ func (x *OffsiteLosses) String() string {
 func (*OffsiteLosses) ProtoMessage() {}
 
 func (x *OffsiteLosses) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[137]
+	mi := &file_pkg_wire_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11159,7 +11678,7 @@ func (x *OffsiteLosses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLosses.ProtoReflect.Descriptor instead.
 func (*OffsiteLosses) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{137}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *OffsiteLosses) GetFiles() uint64 {
@@ -11243,7 +11762,7 @@ type OffsiteDisk struct {
 
 func (x *OffsiteDisk) Reset() {
 	*x = OffsiteDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11255,7 +11774,7 @@ func (x *OffsiteDisk) String() string {
 func (*OffsiteDisk) ProtoMessage() {}
 
 func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[138]
+	mi := &file_pkg_wire_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11268,7 +11787,7 @@ func (x *OffsiteDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteDisk.ProtoReflect.Descriptor instead.
 func (*OffsiteDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{138}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *OffsiteDisk) GetLedger() uint32 {
@@ -11307,7 +11826,7 @@ type RecordOffsiteReply struct {
 
 func (x *RecordOffsiteReply) Reset() {
 	*x = RecordOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11319,7 +11838,7 @@ func (x *RecordOffsiteReply) String() string {
 func (*RecordOffsiteReply) ProtoMessage() {}
 
 func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[139]
+	mi := &file_pkg_wire_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11332,7 +11851,7 @@ func (x *RecordOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordOffsiteReply.ProtoReflect.Descriptor instead.
 func (*RecordOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{139}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *RecordOffsiteReply) GetKnown() bool {
@@ -11387,7 +11906,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11399,7 +11918,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[140]
+	mi := &file_pkg_wire_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11412,7 +11931,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{140}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -11450,6 +11969,7 @@ type UnderstandsReply struct {
 	CannotLead       bool                   `protobuf:"varint,27,opt,name=cannot_lead,json=cannotLead,proto3" json:"cannot_lead,omitempty"` // its disk is full or has just hung, or its state differs
 	Zone             string                 `protobuf:"bytes,28,opt,name=zone,proto3" json:"zone,omitempty"`
 	DiskStallSeconds uint32                 `protobuf:"varint,40,opt,name=disk_stall_seconds,json=diskStallSeconds,proto3" json:"disk_stall_seconds,omitempty"` // as in DiskWarning
+	DiskBusyPercent  uint32                 `protobuf:"varint,41,opt,name=disk_busy_percent,json=diskBusyPercent,proto3" json:"disk_busy_percent,omitempty"`    // as in Usage
 	// The answer to a search also has these.
 	Hints         []string `protobuf:"bytes,23,rep,name=hints,proto3" json:"hints,omitempty"`       // as in the request
 	Process       uint64   `protobuf:"fixed64,24,opt,name=process,proto3" json:"process,omitempty"` // as in FindOriginalRequest
@@ -11461,7 +11981,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11473,7 +11993,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[141]
+	mi := &file_pkg_wire_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11486,7 +12006,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{141}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -11622,6 +12142,13 @@ func (x *UnderstandsReply) GetDiskStallSeconds() uint32 {
 	return 0
 }
 
+func (x *UnderstandsReply) GetDiskBusyPercent() uint32 {
+	if x != nil {
+		return x.DiskBusyPercent
+	}
+	return 0
+}
+
 func (x *UnderstandsReply) GetHints() []string {
 	if x != nil {
 		return x.Hints
@@ -11660,7 +12187,7 @@ type LineageRequest struct {
 
 func (x *LineageRequest) Reset() {
 	*x = LineageRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11672,7 +12199,7 @@ func (x *LineageRequest) String() string {
 func (*LineageRequest) ProtoMessage() {}
 
 func (x *LineageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[142]
+	mi := &file_pkg_wire_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11685,7 +12212,7 @@ func (x *LineageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LineageRequest.ProtoReflect.Descriptor instead.
 func (*LineageRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{142}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *LineageRequest) GetAddr() string {
@@ -11720,7 +12247,7 @@ type LineageReply struct {
 
 func (x *LineageReply) Reset() {
 	*x = LineageReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11732,7 +12259,7 @@ func (x *LineageReply) String() string {
 func (*LineageReply) ProtoMessage() {}
 
 func (x *LineageReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[143]
+	mi := &file_pkg_wire_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11745,7 +12272,7 @@ func (x *LineageReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LineageReply.ProtoReflect.Descriptor instead.
 func (*LineageReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{143}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *LineageReply) GetRestored() int64 {
@@ -11814,7 +12341,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11826,7 +12353,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[144]
+	mi := &file_pkg_wire_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11839,7 +12366,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{144}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -11903,7 +12430,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11915,7 +12442,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[145]
+	mi := &file_pkg_wire_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11928,7 +12455,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{145}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -11960,7 +12487,7 @@ type IdentifyClusterRequest struct {
 
 func (x *IdentifyClusterRequest) Reset() {
 	*x = IdentifyClusterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11972,7 +12499,7 @@ func (x *IdentifyClusterRequest) String() string {
 func (*IdentifyClusterRequest) ProtoMessage() {}
 
 func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[146]
+	mi := &file_pkg_wire_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11985,7 +12512,7 @@ func (x *IdentifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{146}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
 }
 
 type IdentifyClusterReply struct {
@@ -11998,7 +12525,7 @@ type IdentifyClusterReply struct {
 
 func (x *IdentifyClusterReply) Reset() {
 	*x = IdentifyClusterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12010,7 +12537,7 @@ func (x *IdentifyClusterReply) String() string {
 func (*IdentifyClusterReply) ProtoMessage() {}
 
 func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[147]
+	mi := &file_pkg_wire_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12023,7 +12550,7 @@ func (x *IdentifyClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentifyClusterReply.ProtoReflect.Descriptor instead.
 func (*IdentifyClusterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{147}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *IdentifyClusterReply) GetCluster() []byte {
@@ -12048,7 +12575,7 @@ type LockOffsiteRequest struct {
 
 func (x *LockOffsiteRequest) Reset() {
 	*x = LockOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12060,7 +12587,7 @@ func (x *LockOffsiteRequest) String() string {
 func (*LockOffsiteRequest) ProtoMessage() {}
 
 func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[148]
+	mi := &file_pkg_wire_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12073,7 +12600,7 @@ func (x *LockOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*LockOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{148}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
 }
 
 // OffsiteLock has an offsite.Memory. A new incarnation ends the lock.
@@ -12090,7 +12617,7 @@ type OffsiteLock struct {
 
 func (x *OffsiteLock) Reset() {
 	*x = OffsiteLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12102,7 +12629,7 @@ func (x *OffsiteLock) String() string {
 func (*OffsiteLock) ProtoMessage() {}
 
 func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[149]
+	mi := &file_pkg_wire_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12115,7 +12642,7 @@ func (x *OffsiteLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsiteLock.ProtoReflect.Descriptor instead.
 func (*OffsiteLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{149}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *OffsiteLock) GetRun() uint64 {
@@ -12162,7 +12689,7 @@ type ScanStateRequest struct {
 
 func (x *ScanStateRequest) Reset() {
 	*x = ScanStateRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12174,7 +12701,7 @@ func (x *ScanStateRequest) String() string {
 func (*ScanStateRequest) ProtoMessage() {}
 
 func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[150]
+	mi := &file_pkg_wire_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12187,7 +12714,7 @@ func (x *ScanStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanStateRequest.ProtoReflect.Descriptor instead.
 func (*ScanStateRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{150}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ScanStateRequest) GetRun() uint64 {
@@ -12210,7 +12737,7 @@ type StatePart struct {
 
 func (x *StatePart) Reset() {
 	*x = StatePart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12222,7 +12749,7 @@ func (x *StatePart) String() string {
 func (*StatePart) ProtoMessage() {}
 
 func (x *StatePart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[151]
+	mi := &file_pkg_wire_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12235,7 +12762,7 @@ func (x *StatePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatePart.ProtoReflect.Descriptor instead.
 func (*StatePart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{151}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *StatePart) GetMastersKey() []byte {
@@ -12281,7 +12808,7 @@ type HoldOffsiteRequest struct {
 
 func (x *HoldOffsiteRequest) Reset() {
 	*x = HoldOffsiteRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12293,7 +12820,7 @@ func (x *HoldOffsiteRequest) String() string {
 func (*HoldOffsiteRequest) ProtoMessage() {}
 
 func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[152]
+	mi := &file_pkg_wire_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12306,7 +12833,7 @@ func (x *HoldOffsiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteRequest.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{152}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *HoldOffsiteRequest) GetRun() uint64 {
@@ -12361,7 +12888,7 @@ type HoldOffsiteReply struct {
 
 func (x *HoldOffsiteReply) Reset() {
 	*x = HoldOffsiteReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12373,7 +12900,7 @@ func (x *HoldOffsiteReply) String() string {
 func (*HoldOffsiteReply) ProtoMessage() {}
 
 func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[153]
+	mi := &file_pkg_wire_control_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12386,7 +12913,7 @@ func (x *HoldOffsiteReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldOffsiteReply.ProtoReflect.Descriptor instead.
 func (*HoldOffsiteReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{153}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *HoldOffsiteReply) GetIndex() uint64 {
@@ -12412,7 +12939,7 @@ type ListChunksRequest struct {
 
 func (x *ListChunksRequest) Reset() {
 	*x = ListChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12424,7 +12951,7 @@ func (x *ListChunksRequest) String() string {
 func (*ListChunksRequest) ProtoMessage() {}
 
 func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[154]
+	mi := &file_pkg_wire_control_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12437,7 +12964,7 @@ func (x *ListChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksRequest.ProtoReflect.Descriptor instead.
 func (*ListChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{154}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ListChunksRequest) GetAfter() uint64 {
@@ -12457,7 +12984,7 @@ type ListChunksReply struct {
 
 func (x *ListChunksReply) Reset() {
 	*x = ListChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12469,7 +12996,7 @@ func (x *ListChunksReply) String() string {
 func (*ListChunksReply) ProtoMessage() {}
 
 func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[155]
+	mi := &file_pkg_wire_control_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12482,7 +13009,7 @@ func (x *ListChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChunksReply.ProtoReflect.Descriptor instead.
 func (*ListChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{155}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ListChunksReply) GetChunks() []*ChunkRow {
@@ -12508,7 +13035,7 @@ type LocateChunkRequest struct {
 
 func (x *LocateChunkRequest) Reset() {
 	*x = LocateChunkRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12520,7 +13047,7 @@ func (x *LocateChunkRequest) String() string {
 func (*LocateChunkRequest) ProtoMessage() {}
 
 func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[156]
+	mi := &file_pkg_wire_control_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12533,7 +13060,7 @@ func (x *LocateChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkRequest.ProtoReflect.Descriptor instead.
 func (*LocateChunkRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{156}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *LocateChunkRequest) GetChunk() uint64 {
@@ -12556,7 +13083,7 @@ type LocateChunkReply struct {
 
 func (x *LocateChunkReply) Reset() {
 	*x = LocateChunkReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12568,7 +13095,7 @@ func (x *LocateChunkReply) String() string {
 func (*LocateChunkReply) ProtoMessage() {}
 
 func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[157]
+	mi := &file_pkg_wire_control_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12581,7 +13108,7 @@ func (x *LocateChunkReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateChunkReply.ProtoReflect.Descriptor instead.
 func (*LocateChunkReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{157}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *LocateChunkReply) GetRow() *ChunkRow {
@@ -12630,7 +13157,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12642,7 +13169,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[158]
+	mi := &file_pkg_wire_control_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12655,7 +13182,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{158}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -12681,7 +13208,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12693,7 +13220,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[159]
+	mi := &file_pkg_wire_control_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12706,7 +13233,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{159}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -12730,7 +13257,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12742,7 +13269,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[160]
+	mi := &file_pkg_wire_control_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12755,7 +13282,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{160}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -12797,7 +13324,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12809,7 +13336,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[161]
+	mi := &file_pkg_wire_control_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12822,7 +13349,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{161}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -12858,7 +13385,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12870,7 +13397,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[162]
+	mi := &file_pkg_wire_control_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12883,7 +13410,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{162}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *CreateVolumeRequest) GetName() string {
@@ -12920,7 +13447,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12932,7 +13459,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[163]
+	mi := &file_pkg_wire_control_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12945,7 +13472,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{163}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *CreateVolumeReply) GetNumber() uint32 {
@@ -12987,7 +13514,7 @@ type SetVolumeRequest struct {
 
 func (x *SetVolumeRequest) Reset() {
 	*x = SetVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12999,7 +13526,7 @@ func (x *SetVolumeRequest) String() string {
 func (*SetVolumeRequest) ProtoMessage() {}
 
 func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[164]
+	mi := &file_pkg_wire_control_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13012,7 +13539,7 @@ func (x *SetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{164}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *SetVolumeRequest) GetNumber() uint32 {
@@ -13045,7 +13572,7 @@ type SetVolumeReply struct {
 
 func (x *SetVolumeReply) Reset() {
 	*x = SetVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13057,7 +13584,7 @@ func (x *SetVolumeReply) String() string {
 func (*SetVolumeReply) ProtoMessage() {}
 
 func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[165]
+	mi := &file_pkg_wire_control_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13070,7 +13597,7 @@ func (x *SetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeReply.ProtoReflect.Descriptor instead.
 func (*SetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{165}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SetVolumeReply) GetWarning() string {
@@ -13090,7 +13617,7 @@ type SuspendVolumeRequest struct {
 
 func (x *SuspendVolumeRequest) Reset() {
 	*x = SuspendVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13102,7 +13629,7 @@ func (x *SuspendVolumeRequest) String() string {
 func (*SuspendVolumeRequest) ProtoMessage() {}
 
 func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[166]
+	mi := &file_pkg_wire_control_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13115,7 +13642,7 @@ func (x *SuspendVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeRequest.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{166}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *SuspendVolumeRequest) GetNumber() uint32 {
@@ -13141,7 +13668,7 @@ type SuspendVolumeReply struct {
 
 func (x *SuspendVolumeReply) Reset() {
 	*x = SuspendVolumeReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13153,7 +13680,7 @@ func (x *SuspendVolumeReply) String() string {
 func (*SuspendVolumeReply) ProtoMessage() {}
 
 func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[167]
+	mi := &file_pkg_wire_control_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13166,7 +13693,7 @@ func (x *SuspendVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendVolumeReply.ProtoReflect.Descriptor instead.
 func (*SuspendVolumeReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{167}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *SuspendVolumeReply) GetUnflushed() []string {
@@ -13186,7 +13713,7 @@ type DestroyVolumeRequest struct {
 
 func (x *DestroyVolumeRequest) Reset() {
 	*x = DestroyVolumeRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13198,7 +13725,7 @@ func (x *DestroyVolumeRequest) String() string {
 func (*DestroyVolumeRequest) ProtoMessage() {}
 
 func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[168]
+	mi := &file_pkg_wire_control_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13211,7 +13738,7 @@ func (x *DestroyVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeRequest.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{168}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *DestroyVolumeRequest) GetNumber() uint32 {
@@ -13234,7 +13761,7 @@ type DestroyVolumeProgress struct {
 
 func (x *DestroyVolumeProgress) Reset() {
 	*x = DestroyVolumeProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13246,7 +13773,7 @@ func (x *DestroyVolumeProgress) String() string {
 func (*DestroyVolumeProgress) ProtoMessage() {}
 
 func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[169]
+	mi := &file_pkg_wire_control_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13259,7 +13786,7 @@ func (x *DestroyVolumeProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyVolumeProgress.ProtoReflect.Descriptor instead.
 func (*DestroyVolumeProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{169}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *DestroyVolumeProgress) GetFilesLeft() int64 {
@@ -13300,7 +13827,7 @@ type VolumeMember struct {
 
 func (x *VolumeMember) Reset() {
 	*x = VolumeMember{}
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13312,7 +13839,7 @@ func (x *VolumeMember) String() string {
 func (*VolumeMember) ProtoMessage() {}
 
 func (x *VolumeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[170]
+	mi := &file_pkg_wire_control_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13325,7 +13852,7 @@ func (x *VolumeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMember.ProtoReflect.Descriptor instead.
 func (*VolumeMember) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{170}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *VolumeMember) GetLabel() string {
@@ -13351,7 +13878,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13363,7 +13890,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[171]
+	mi := &file_pkg_wire_control_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13376,7 +13903,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{171}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *RevokeTokensRequest) GetId() string {
@@ -13395,7 +13922,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13407,7 +13934,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[172]
+	mi := &file_pkg_wire_control_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13420,7 +13947,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{172}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -13438,7 +13965,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13450,7 +13977,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[173]
+	mi := &file_pkg_wire_control_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13463,7 +13990,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{173}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
 }
 
 type ListTokensReply struct {
@@ -13475,7 +14002,7 @@ type ListTokensReply struct {
 
 func (x *ListTokensReply) Reset() {
 	*x = ListTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13487,7 +14014,7 @@ func (x *ListTokensReply) String() string {
 func (*ListTokensReply) ProtoMessage() {}
 
 func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[174]
+	mi := &file_pkg_wire_control_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13500,7 +14027,7 @@ func (x *ListTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensReply.ProtoReflect.Descriptor instead.
 func (*ListTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{174}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ListTokensReply) GetTokens() []*ListedToken {
@@ -13525,7 +14052,7 @@ type ListedToken struct {
 
 func (x *ListedToken) Reset() {
 	*x = ListedToken{}
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13537,7 +14064,7 @@ func (x *ListedToken) String() string {
 func (*ListedToken) ProtoMessage() {}
 
 func (x *ListedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[175]
+	mi := &file_pkg_wire_control_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13550,7 +14077,7 @@ func (x *ListedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedToken.ProtoReflect.Descriptor instead.
 func (*ListedToken) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{175}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ListedToken) GetId() string {
@@ -13607,7 +14134,7 @@ type InviterRequest struct {
 
 func (x *InviterRequest) Reset() {
 	*x = InviterRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13619,7 +14146,7 @@ func (x *InviterRequest) String() string {
 func (*InviterRequest) ProtoMessage() {}
 
 func (x *InviterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[176]
+	mi := &file_pkg_wire_control_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13632,7 +14159,7 @@ func (x *InviterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterRequest.ProtoReflect.Descriptor instead.
 func (*InviterRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{176}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *InviterRequest) GetProof() []byte {
@@ -13675,7 +14202,7 @@ type InviterReply struct {
 
 func (x *InviterReply) Reset() {
 	*x = InviterReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13687,7 +14214,7 @@ func (x *InviterReply) String() string {
 func (*InviterReply) ProtoMessage() {}
 
 func (x *InviterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[177]
+	mi := &file_pkg_wire_control_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13700,7 +14227,7 @@ func (x *InviterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviterReply.ProtoReflect.Descriptor instead.
 func (*InviterReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{177}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *InviterReply) GetToken() string {
@@ -13737,7 +14264,7 @@ type Guest struct {
 
 func (x *Guest) Reset() {
 	*x = Guest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13749,7 +14276,7 @@ func (x *Guest) String() string {
 func (*Guest) ProtoMessage() {}
 
 func (x *Guest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[178]
+	mi := &file_pkg_wire_control_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13762,7 +14289,7 @@ func (x *Guest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guest.ProtoReflect.Descriptor instead.
 func (*Guest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{178}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Guest) GetRecipient() string {
@@ -13803,7 +14330,7 @@ type GuestRequest struct {
 
 func (x *GuestRequest) Reset() {
 	*x = GuestRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13815,7 +14342,7 @@ func (x *GuestRequest) String() string {
 func (*GuestRequest) ProtoMessage() {}
 
 func (x *GuestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[179]
+	mi := &file_pkg_wire_control_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13828,7 +14355,7 @@ func (x *GuestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestRequest.ProtoReflect.Descriptor instead.
 func (*GuestRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{179}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *GuestRequest) GetSecret() []byte {
@@ -13856,7 +14383,7 @@ type GuestReply struct {
 
 func (x *GuestReply) Reset() {
 	*x = GuestReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13868,7 +14395,7 @@ func (x *GuestReply) String() string {
 func (*GuestReply) ProtoMessage() {}
 
 func (x *GuestReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[180]
+	mi := &file_pkg_wire_control_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13881,7 +14408,7 @@ func (x *GuestReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestReply.ProtoReflect.Descriptor instead.
 func (*GuestReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{180}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *GuestReply) GetAwaited() bool {
@@ -13907,7 +14434,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13919,7 +14446,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[181]
+	mi := &file_pkg_wire_control_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13932,7 +14459,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{181}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -13951,7 +14478,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13963,7 +14490,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[182]
+	mi := &file_pkg_wire_control_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13976,7 +14503,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{182}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -13996,7 +14523,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14008,7 +14535,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[183]
+	mi := &file_pkg_wire_control_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14021,7 +14548,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{183}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *BackupRequest) GetConfirms() bool {
@@ -14043,7 +14570,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14055,7 +14582,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[184]
+	mi := &file_pkg_wire_control_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14068,7 +14595,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{184}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -14102,7 +14629,7 @@ type BeginBackupRequest struct {
 
 func (x *BeginBackupRequest) Reset() {
 	*x = BeginBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14114,7 +14641,7 @@ func (x *BeginBackupRequest) String() string {
 func (*BeginBackupRequest) ProtoMessage() {}
 
 func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[185]
+	mi := &file_pkg_wire_control_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14127,7 +14654,7 @@ func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
 func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{185}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *BeginBackupRequest) GetMaster() string {
@@ -14153,7 +14680,7 @@ type BeginBackupReply struct {
 
 func (x *BeginBackupReply) Reset() {
 	*x = BeginBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14165,7 +14692,7 @@ func (x *BeginBackupReply) String() string {
 func (*BeginBackupReply) ProtoMessage() {}
 
 func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[186]
+	mi := &file_pkg_wire_control_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14178,7 +14705,7 @@ func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
 func (*BeginBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{186}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *BeginBackupReply) GetNumber() uint64 {
@@ -14198,7 +14725,7 @@ type EndBackupRequest struct {
 
 func (x *EndBackupRequest) Reset() {
 	*x = EndBackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14210,7 +14737,7 @@ func (x *EndBackupRequest) String() string {
 func (*EndBackupRequest) ProtoMessage() {}
 
 func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[187]
+	mi := &file_pkg_wire_control_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14223,7 +14750,7 @@ func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
 func (*EndBackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{187}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *EndBackupRequest) GetNumber() uint64 {
@@ -14248,7 +14775,7 @@ type EndBackupReply struct {
 
 func (x *EndBackupReply) Reset() {
 	*x = EndBackupReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14260,7 +14787,7 @@ func (x *EndBackupReply) String() string {
 func (*EndBackupReply) ProtoMessage() {}
 
 func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[188]
+	mi := &file_pkg_wire_control_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14273,7 +14800,7 @@ func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
 func (*EndBackupReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{188}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
 }
 
 // fewer: also if too few chunkservers stay for all replicas
@@ -14287,7 +14814,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14299,7 +14826,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[189]
+	mi := &file_pkg_wire_control_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14312,7 +14839,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{189}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -14339,7 +14866,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14351,7 +14878,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[190]
+	mi := &file_pkg_wire_control_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14364,7 +14891,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{190}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -14391,7 +14918,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14403,7 +14930,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[191]
+	mi := &file_pkg_wire_control_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14416,7 +14943,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{191}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -14446,7 +14973,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14458,7 +14985,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[192]
+	mi := &file_pkg_wire_control_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14471,7 +14998,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{192}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -14514,7 +15041,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14526,7 +15053,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[193]
+	mi := &file_pkg_wire_control_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14539,7 +15066,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{193}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -14567,7 +15094,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14579,7 +15106,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[194]
+	mi := &file_pkg_wire_control_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14592,7 +15119,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{194}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -14618,7 +15145,7 @@ type LostChunksRequest struct {
 
 func (x *LostChunksRequest) Reset() {
 	*x = LostChunksRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14630,7 +15157,7 @@ func (x *LostChunksRequest) String() string {
 func (*LostChunksRequest) ProtoMessage() {}
 
 func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[195]
+	mi := &file_pkg_wire_control_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14643,7 +15170,7 @@ func (x *LostChunksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksRequest.ProtoReflect.Descriptor instead.
 func (*LostChunksRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{195}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *LostChunksRequest) GetAfter() uint64 {
@@ -14665,7 +15192,7 @@ type LostChunksReply struct {
 
 func (x *LostChunksReply) Reset() {
 	*x = LostChunksReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14677,7 +15204,7 @@ func (x *LostChunksReply) String() string {
 func (*LostChunksReply) ProtoMessage() {}
 
 func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[196]
+	mi := &file_pkg_wire_control_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14690,7 +15217,7 @@ func (x *LostChunksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunksReply.ProtoReflect.Descriptor instead.
 func (*LostChunksReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{196}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *LostChunksReply) GetChunks() []*LostChunk {
@@ -14734,7 +15261,7 @@ type RefillRoom struct {
 
 func (x *RefillRoom) Reset() {
 	*x = RefillRoom{}
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14746,7 +15273,7 @@ func (x *RefillRoom) String() string {
 func (*RefillRoom) ProtoMessage() {}
 
 func (x *RefillRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[197]
+	mi := &file_pkg_wire_control_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14759,7 +15286,7 @@ func (x *RefillRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRoom.ProtoReflect.Descriptor instead.
 func (*RefillRoom) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{197}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *RefillRoom) GetNeeded() uint64 {
@@ -14804,7 +15331,7 @@ type LostChunk struct {
 
 func (x *LostChunk) Reset() {
 	*x = LostChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14816,7 +15343,7 @@ func (x *LostChunk) String() string {
 func (*LostChunk) ProtoMessage() {}
 
 func (x *LostChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[198]
+	mi := &file_pkg_wire_control_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14829,7 +15356,7 @@ func (x *LostChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostChunk.ProtoReflect.Descriptor instead.
 func (*LostChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{198}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *LostChunk) GetId() uint64 {
@@ -14877,7 +15404,7 @@ type RefillRequest struct {
 
 func (x *RefillRequest) Reset() {
 	*x = RefillRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14889,7 +15416,7 @@ func (x *RefillRequest) String() string {
 func (*RefillRequest) ProtoMessage() {}
 
 func (x *RefillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[199]
+	mi := &file_pkg_wire_control_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14902,7 +15429,7 @@ func (x *RefillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillRequest.ProtoReflect.Descriptor instead.
 func (*RefillRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{199}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *RefillRequest) GetChunk() uint64 {
@@ -14932,7 +15459,7 @@ type RefillProgress struct {
 
 func (x *RefillProgress) Reset() {
 	*x = RefillProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[200]
+	mi := &file_pkg_wire_control_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14944,7 +15471,7 @@ func (x *RefillProgress) String() string {
 func (*RefillProgress) ProtoMessage() {}
 
 func (x *RefillProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[200]
+	mi := &file_pkg_wire_control_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14957,7 +15484,7 @@ func (x *RefillProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefillProgress.ProtoReflect.Descriptor instead.
 func (*RefillProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{200}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *RefillProgress) GetRow() *ChunkRow {
@@ -14989,7 +15516,7 @@ type ConfirmRefillReply struct {
 
 func (x *ConfirmRefillReply) Reset() {
 	*x = ConfirmRefillReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[201]
+	mi := &file_pkg_wire_control_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15001,7 +15528,7 @@ func (x *ConfirmRefillReply) String() string {
 func (*ConfirmRefillReply) ProtoMessage() {}
 
 func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[201]
+	mi := &file_pkg_wire_control_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15014,7 +15541,7 @@ func (x *ConfirmRefillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRefillReply.ProtoReflect.Descriptor instead.
 func (*ConfirmRefillReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{201}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{208}
 }
 
 type ScrubRequest struct {
@@ -15025,7 +15552,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[202]
+	mi := &file_pkg_wire_control_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15037,7 +15564,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[202]
+	mi := &file_pkg_wire_control_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15050,7 +15577,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{202}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{209}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -15069,7 +15596,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[203]
+	mi := &file_pkg_wire_control_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15081,7 +15608,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[203]
+	mi := &file_pkg_wire_control_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15094,7 +15621,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{203}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -15153,14 +15680,15 @@ type Tally struct {
 	Read          uint64                 `protobuf:"varint,1,opt,name=read,proto3" json:"read,omitempty"` // bytes
 	Written       uint64                 `protobuf:"varint,2,opt,name=written,proto3" json:"written,omitempty"`
 	Failed        uint64                 `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
-	Operations    []*Operations          `protobuf:"bytes,4,rep,name=operations,proto3" json:"operations,omitempty"` // only kinds that occurred
+	Operations    []*Operations          `protobuf:"bytes,4,rep,name=operations,proto3" json:"operations,omitempty"`                 // only kinds that occurred
+	LeaseWait     uint64                 `protobuf:"varint,5,opt,name=lease_wait,json=leaseWait,proto3" json:"lease_wait,omitempty"` // ns that operations have waited because of other mounts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[204]
+	mi := &file_pkg_wire_control_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15172,7 +15700,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[204]
+	mi := &file_pkg_wire_control_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15185,7 +15713,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{204}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -15216,6 +15744,13 @@ func (x *Tally) GetOperations() []*Operations {
 	return nil
 }
 
+func (x *Tally) GetLeaseWait() uint64 {
+	if x != nil {
+		return x.LeaseWait
+	}
+	return 0
+}
+
 type Operations struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          uint32                 `protobuf:"varint,1,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -15227,7 +15762,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[205]
+	mi := &file_pkg_wire_control_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15239,7 +15774,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[205]
+	mi := &file_pkg_wire_control_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15252,7 +15787,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{205}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -15289,7 +15824,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[206]
+	mi := &file_pkg_wire_control_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15301,7 +15836,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[206]
+	mi := &file_pkg_wire_control_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15314,7 +15849,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{206}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -15349,7 +15884,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[207]
+	mi := &file_pkg_wire_control_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15361,7 +15896,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[207]
+	mi := &file_pkg_wire_control_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15374,7 +15909,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{207}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -15412,7 +15947,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[208]
+	mi := &file_pkg_wire_control_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15424,7 +15959,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[208]
+	mi := &file_pkg_wire_control_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15437,7 +15972,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{208}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -15490,7 +16025,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[209]
+	mi := &file_pkg_wire_control_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15502,7 +16037,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[209]
+	mi := &file_pkg_wire_control_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15515,7 +16050,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{209}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{216}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -15533,7 +16068,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[210]
+	mi := &file_pkg_wire_control_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15545,7 +16080,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[210]
+	mi := &file_pkg_wire_control_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15558,7 +16093,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{210}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -15638,7 +16173,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"RenewReply\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12\x0e\n" +
-	"\x02ca\x18\x02 \x01(\fR\x02ca\"\x94\f\n" +
+	"\x02ca\x18\x02 \x01(\fR\x02ca\"\x84\r\n" +
 	"\x02Up\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05after\x18\x1d \x01(\x04R\x05after\x12&\n" +
@@ -15677,8 +16212,11 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tfind_open\x18) \x01(\v2\x11.lcfs.v1.FindOpenH\x00R\bfindOpen\x12:\n" +
 	"\rtake_clean_up\x18* \x01(\v2\x14.lcfs.v1.TakeCleanUpH\x00R\vtakeCleanUp\x123\n" +
 	"\n" +
-	"find_names\x18' \x01(\v2\x12.lcfs.v1.FindNamesH\x00R\tfindNamesB\x06\n" +
-	"\x04body\"\xa6\v\n" +
+	"find_names\x18' \x01(\v2\x12.lcfs.v1.FindNamesH\x00R\tfindNames\x129\n" +
+	"\flist_recalls\x18+ \x01(\v2\x14.lcfs.v1.ListRecallsH\x00R\vlistRecalls\x123\n" +
+	"\n" +
+	"list_locks\x18, \x01(\v2\x12.lcfs.v1.ListLocksH\x00R\tlistLocksB\x06\n" +
+	"\x04body\"\xa5\f\n" +
 	"\x04Down\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -15714,7 +16252,11 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"open_files\x18) \x01(\v2\x12.lcfs.v1.OpenFilesH\x00R\topenFiles\x126\n" +
 	"\vfound_names\x18' \x01(\v2\x13.lcfs.v1.FoundNamesH\x00R\n" +
-	"foundNames\x12#\n" +
+	"foundNames\x12,\n" +
+	"\arecalls\x18+ \x01(\v2\x10.lcfs.v1.RecallsH\x00R\arecalls\x123\n" +
+	"\n" +
+	"file_locks\x18, \x01(\v2\x12.lcfs.v1.FileLocksH\x00R\tfileLocks\x12\x1a\n" +
+	"\awaiting\x18- \x01(\x04H\x00R\awaiting\x12#\n" +
 	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
 	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
 	"\x04body\"\x91\x06\n" +
@@ -15864,7 +16406,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tWindowRef\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x12\n" +
-	"\x04from\x18\x03 \x01(\x03R\x04from\"\xbb\x02\n" +
+	"\x04from\x18\x03 \x01(\x03R\x04from\"\xd9\x02\n" +
 	"\x04Rows\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\fR\x06inodes\x12\x1a\n" +
 	"\bdentries\x18\x02 \x03(\fR\bdentries\x12*\n" +
@@ -15876,7 +16418,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06grants\x18\b \x01(\x04R\x06grants\x12$\n" +
 	"\x04tree\x18\t \x03(\v2\x10.lcfs.v1.ListingR\x04tree\x12$\n" +
 	"\x05delta\x18\n" +
-	" \x01(\v2\x0e.lcfs.v1.DeltaR\x05delta\"-\n" +
+	" \x01(\v2\x0e.lcfs.v1.DeltaR\x05delta\x12\x1c\n" +
+	"\tcontested\x18\v \x01(\bR\tcontested\"-\n" +
 	"\aFileRow\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x10\n" +
 	"\x03row\x18\x02 \x01(\fR\x03row\"\x87\x02\n" +
@@ -16005,7 +16548,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"2\n" +
 	"\bProjects\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x04R\x04next\"\xcd\x01\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\"\xeb\x01\n" +
 	"\x06Result\x12!\n" +
 	"\x04rows\x18\x01 \x01(\v2\r.lcfs.v1.RowsR\x04rows\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\f\n" +
@@ -16014,7 +16557,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vreservation\x18\x05 \x01(\v2\x14.lcfs.v1.ReservationR\vreservation\x12\x14\n" +
 	"\x05freed\x18\t \x03(\x04R\x05freed\x12\x16\n" +
 	"\x06scarce\x18\n" +
-	" \x01(\bR\x06scarce\"5\n" +
+	" \x01(\bR\x06scarce\x12\x1c\n" +
+	"\tcontested\x18\v \x01(\bR\tcontested\"5\n" +
 	"\aRelease\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12\x12\n" +
 	"\x04turn\x18\x02 \x01(\x04R\x04turn\"\"\n" +
@@ -16142,7 +16686,36 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tOpenFiles\x12\x1a\n" +
 	"\bmachines\x18\x01 \x03(\x06R\bmachines\x12\x16\n" +
 	"\x06silent\x18\x02 \x01(\x06R\x06silent\x12\x10\n" +
-	"\x03own\x18\x03 \x01(\x06R\x03own\"\x9f\x02\n" +
+	"\x03own\x18\x03 \x01(\x06R\x03own\"\r\n" +
+	"\vListRecalls\"\\\n" +
+	"\aRecalls\x12)\n" +
+	"\x04dirs\x18\x01 \x03(\v2\x15.lcfs.v1.ContestedDirR\x04dirs\x12&\n" +
+	"\x06rivals\x18\x02 \x03(\v2\x0e.lcfs.v1.RivalR\x06rivals\"\x8f\x01\n" +
+	"\fContestedDir\x12\x10\n" +
+	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x1d\n" +
+	"\n" +
+	"per_second\x18\x02 \x01(\x01R\tperSecond\x12&\n" +
+	"\x06mounts\x18\x03 \x03(\v2\x0e.lcfs.v1.RivalR\x06mounts\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\rR\x05count\x12\x10\n" +
+	"\x03own\x18\x05 \x01(\bR\x03own\"<\n" +
+	"\x05Rival\x12\x14\n" +
+	"\x05place\x18\x01 \x01(\tR\x05place\x12\x1d\n" +
+	"\n" +
+	"per_second\x18\x02 \x01(\x01R\tperSecond\"\x1d\n" +
+	"\tListLocks\x12\x10\n" +
+	"\x03ino\x18\x01 \x01(\x04R\x03ino\"h\n" +
+	"\tFileLocks\x12)\n" +
+	"\x05locks\x18\x01 \x03(\v2\x13.lcfs.v1.ListedLockR\x05locks\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1c\n" +
+	"\tunsettled\x18\x03 \x01(\bR\tunsettled\"\x9b\x01\n" +
+	"\n" +
+	"ListedLock\x12!\n" +
+	"\x04lock\x18\x01 \x01(\v2\r.lcfs.v1.LockR\x04lock\x12\x14\n" +
+	"\x05place\x18\x02 \x01(\tR\x05place\x12\x14\n" +
+	"\x05waits\x18\x03 \x01(\bR\x05waits\x12\x14\n" +
+	"\x05lease\x18\x04 \x01(\bR\x05lease\x12\x10\n" +
+	"\x03own\x18\x05 \x01(\bR\x03own\x12\x16\n" +
+	"\x06silent\x18\x06 \x01(\bR\x06silent\"\x9f\x02\n" +
 	"\tSnapshots\x12/\n" +
 	"\tsnapshots\x18\x01 \x03(\v2\x11.lcfs.v1.SnapshotR\tsnapshots\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\tR\x03dir\x12/\n" +
@@ -16285,7 +16858,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05state\x18\x05 \x01(\rR\x05state\x12\x12\n" +
 	"\x04root\x18\x06 \x01(\fR\x04root\x12\x14\n" +
 	"\x05shard\x18\a \x01(\rR\x05shard\x12!\n" +
-	"\x04code\x18\b \x01(\v2\r.lcfs.v1.CodeR\x04code\"\x80\x04\n" +
+	"\x04code\x18\b \x01(\v2\r.lcfs.v1.CodeR\x04code\"\xc6\x04\n" +
 	"\x05Usage\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x12\n" +
@@ -16300,7 +16873,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tfast_used\x18\r \x01(\x04R\bfastUsed\x12!\n" +
 	"\ffast_seconds\x18\x0e \x01(\x04R\vfastSeconds\x12 \n" +
 	"\vquarantined\x18\x0f \x01(\x04R\vquarantined\x120\n" +
-	"\bwarnings\x18\x10 \x03(\v2\x14.lcfs.v1.DiskWarningR\bwarnings\x12%\n" +
+	"\bwarnings\x18\x10 \x03(\v2\x14.lcfs.v1.DiskWarningR\bwarnings\x12!\n" +
+	"\fbusiest_disk\x18\x11 \x01(\tR\vbusiestDisk\x12!\n" +
+	"\fbusy_percent\x18\x12 \x01(\rR\vbusyPercent\x12%\n" +
 	"\x04sick\x18\x06 \x03(\v2\x11.lcfs.v1.SickDiskR\x04sick\x12\x14\n" +
 	"\x05disks\x18\a \x01(\rR\x05disks\x12\x18\n" +
 	"\aresting\x18\b \x01(\x04R\aresting\"r\n" +
@@ -16520,7 +17095,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06copies\x18\a \x01(\rR\x06copies\"F\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
 	"\bsearches\x18\x01 \x01(\bR\bsearches\x12\x14\n" +
-	"\x05hints\x18\x02 \x03(\tR\x05hints\"\xa0\x05\n" +
+	"\x05hints\x18\x02 \x03(\tR\x05hints\"\xcc\x05\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -16542,7 +17117,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vcannot_lead\x18\x1b \x01(\bR\n" +
 	"cannotLead\x12\x12\n" +
 	"\x04zone\x18\x1c \x01(\tR\x04zone\x12,\n" +
-	"\x12disk_stall_seconds\x18( \x01(\rR\x10diskStallSeconds\x12\x14\n" +
+	"\x12disk_stall_seconds\x18( \x01(\rR\x10diskStallSeconds\x12*\n" +
+	"\x11disk_busy_percent\x18) \x01(\rR\x0fdiskBusyPercent\x12\x14\n" +
 	"\x05hints\x18\x17 \x03(\tR\x05hints\x12\x18\n" +
 	"\aprocess\x18\x18 \x01(\x06R\aprocess\x12 \n" +
 	"\vincarnation\x18\x19 \x01(\rR\vincarnation\x12\x1a\n" +
@@ -16789,14 +17365,16 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\adamaged\x18\x04 \x01(\x04R\adamaged\x12 \n" +
 	"\vunreachable\x18\x05 \x01(\x04R\vunreachable\x12\x12\n" +
 	"\x04done\x18\x06 \x01(\bR\x04done\x12\x18\n" +
-	"\amissing\x18\a \x01(\x04R\amissing\"\x82\x01\n" +
+	"\amissing\x18\a \x01(\x04R\amissing\"\xa1\x01\n" +
 	"\x05Tally\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x04R\x04read\x12\x18\n" +
 	"\awritten\x18\x02 \x01(\x04R\awritten\x12\x16\n" +
 	"\x06failed\x18\x03 \x01(\x04R\x06failed\x123\n" +
 	"\n" +
 	"operations\x18\x04 \x03(\v2\x13.lcfs.v1.OperationsR\n" +
-	"operations\"H\n" +
+	"operations\x12\x1d\n" +
+	"\n" +
+	"lease_wait\x18\x05 \x01(\x04R\tleaseWait\"H\n" +
 	"\n" +
 	"Operations\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x12\n" +
@@ -16891,7 +17469,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 219)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 226)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -16974,145 +17552,152 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*MountsFlushed)(nil),            // 78: lcfs.v1.MountsFlushed
 	(*FindOpen)(nil),                 // 79: lcfs.v1.FindOpen
 	(*OpenFiles)(nil),                // 80: lcfs.v1.OpenFiles
-	(*Snapshots)(nil),                // 81: lcfs.v1.Snapshots
-	(*Temporary)(nil),                // 82: lcfs.v1.Temporary
-	(*TakeCleanUp)(nil),              // 83: lcfs.v1.TakeCleanUp
-	(*Snapshot)(nil),                 // 84: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 85: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 86: lcfs.v1.Redo
-	(*Servers)(nil),                  // 87: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 88: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 89: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 90: lcfs.v1.Server
-	(*Grant)(nil),                    // 91: lcfs.v1.Grant
-	(*Recall)(nil),                   // 92: lcfs.v1.Recall
-	(*Returned)(nil),                 // 93: lcfs.v1.Returned
-	(*Lock)(nil),                     // 94: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 95: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 96: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 97: lcfs.v1.LockLease
-	(*Report)(nil),                   // 98: lcfs.v1.Report
-	(*Attach)(nil),                   // 99: lcfs.v1.Attach
-	(*Inventory)(nil),                // 100: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 101: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 102: lcfs.v1.Held
-	(*Usage)(nil),                    // 103: lcfs.v1.Usage
-	(*DiskWarning)(nil),              // 104: lcfs.v1.DiskWarning
-	(*SickDisk)(nil),                 // 105: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 106: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 107: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 108: lcfs.v1.Damaged
-	(*Order)(nil),                    // 109: lcfs.v1.Order
-	(*Introduction)(nil),             // 110: lcfs.v1.Introduction
-	(*Attached)(nil),                 // 111: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 112: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 113: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 114: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 115: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 116: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 117: lcfs.v1.Quarantine
-	(*Offer)(nil),                    // 118: lcfs.v1.Offer
-	(*Reinstate)(nil),                // 119: lcfs.v1.Reinstate
-	(*Lack)(nil),                     // 120: lcfs.v1.Lack
-	(*Reinstated)(nil),               // 121: lcfs.v1.Reinstated
-	(*Distrust)(nil),                 // 122: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 123: lcfs.v1.Copy
-	(*ShareNoteRequest)(nil),         // 124: lcfs.v1.ShareNoteRequest
-	(*ShareNoteReply)(nil),           // 125: lcfs.v1.ShareNoteReply
-	(*Note)(nil),                     // 126: lcfs.v1.Note
-	(*ListSnapshotsRequest)(nil),     // 127: lcfs.v1.ListSnapshotsRequest
-	(*RetentionChange)(nil),          // 128: lcfs.v1.RetentionChange
-	(*ListSnapshotsReply)(nil),       // 129: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 130: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 131: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 132: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 133: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 134: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 135: lcfs.v1.ScheduleSnapshotsReply
-	(*RecordOffsiteRequest)(nil),     // 136: lcfs.v1.RecordOffsiteRequest
-	(*OffsiteOutcome)(nil),           // 137: lcfs.v1.OffsiteOutcome
-	(*OffsiteLosses)(nil),            // 138: lcfs.v1.OffsiteLosses
-	(*OffsiteDisk)(nil),              // 139: lcfs.v1.OffsiteDisk
-	(*RecordOffsiteReply)(nil),       // 140: lcfs.v1.RecordOffsiteReply
-	(*UnderstandsRequest)(nil),       // 141: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 142: lcfs.v1.UnderstandsReply
-	(*LineageRequest)(nil),           // 143: lcfs.v1.LineageRequest
-	(*LineageReply)(nil),             // 144: lcfs.v1.LineageReply
-	(*FindOriginalRequest)(nil),      // 145: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 146: lcfs.v1.FindOriginalReply
-	(*IdentifyClusterRequest)(nil),   // 147: lcfs.v1.IdentifyClusterRequest
-	(*IdentifyClusterReply)(nil),     // 148: lcfs.v1.IdentifyClusterReply
-	(*LockOffsiteRequest)(nil),       // 149: lcfs.v1.LockOffsiteRequest
-	(*OffsiteLock)(nil),              // 150: lcfs.v1.OffsiteLock
-	(*ScanStateRequest)(nil),         // 151: lcfs.v1.ScanStateRequest
-	(*StatePart)(nil),                // 152: lcfs.v1.StatePart
-	(*HoldOffsiteRequest)(nil),       // 153: lcfs.v1.HoldOffsiteRequest
-	(*HoldOffsiteReply)(nil),         // 154: lcfs.v1.HoldOffsiteReply
-	(*ListChunksRequest)(nil),        // 155: lcfs.v1.ListChunksRequest
-	(*ListChunksReply)(nil),          // 156: lcfs.v1.ListChunksReply
-	(*LocateChunkRequest)(nil),       // 157: lcfs.v1.LocateChunkRequest
-	(*LocateChunkReply)(nil),         // 158: lcfs.v1.LocateChunkReply
-	(*StatusRequest)(nil),            // 159: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 160: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 161: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 162: lcfs.v1.CreateTokenReply
-	(*CreateVolumeRequest)(nil),      // 163: lcfs.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),        // 164: lcfs.v1.CreateVolumeReply
-	(*SetVolumeRequest)(nil),         // 165: lcfs.v1.SetVolumeRequest
-	(*SetVolumeReply)(nil),           // 166: lcfs.v1.SetVolumeReply
-	(*SuspendVolumeRequest)(nil),     // 167: lcfs.v1.SuspendVolumeRequest
-	(*SuspendVolumeReply)(nil),       // 168: lcfs.v1.SuspendVolumeReply
-	(*DestroyVolumeRequest)(nil),     // 169: lcfs.v1.DestroyVolumeRequest
-	(*DestroyVolumeProgress)(nil),    // 170: lcfs.v1.DestroyVolumeProgress
-	(*VolumeMember)(nil),             // 171: lcfs.v1.VolumeMember
-	(*RevokeTokensRequest)(nil),      // 172: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 173: lcfs.v1.RevokeTokensReply
-	(*ListTokensRequest)(nil),        // 174: lcfs.v1.ListTokensRequest
-	(*ListTokensReply)(nil),          // 175: lcfs.v1.ListTokensReply
-	(*ListedToken)(nil),              // 176: lcfs.v1.ListedToken
-	(*InviterRequest)(nil),           // 177: lcfs.v1.InviterRequest
-	(*InviterReply)(nil),             // 178: lcfs.v1.InviterReply
-	(*Guest)(nil),                    // 179: lcfs.v1.Guest
-	(*GuestRequest)(nil),             // 180: lcfs.v1.GuestRequest
-	(*GuestReply)(nil),               // 181: lcfs.v1.GuestReply
-	(*SetRequest)(nil),               // 182: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 183: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 184: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 185: lcfs.v1.BackupPart
-	(*BeginBackupRequest)(nil),       // 186: lcfs.v1.BeginBackupRequest
-	(*BeginBackupReply)(nil),         // 187: lcfs.v1.BeginBackupReply
-	(*EndBackupRequest)(nil),         // 188: lcfs.v1.EndBackupRequest
-	(*EndBackupReply)(nil),           // 189: lcfs.v1.EndBackupReply
-	(*DrainRequest)(nil),             // 190: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 191: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 192: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 193: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 194: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 195: lcfs.v1.ReplaceAuthorityProgress
-	(*LostChunksRequest)(nil),        // 196: lcfs.v1.LostChunksRequest
-	(*LostChunksReply)(nil),          // 197: lcfs.v1.LostChunksReply
-	(*RefillRoom)(nil),               // 198: lcfs.v1.RefillRoom
-	(*LostChunk)(nil),                // 199: lcfs.v1.LostChunk
-	(*RefillRequest)(nil),            // 200: lcfs.v1.RefillRequest
-	(*RefillProgress)(nil),           // 201: lcfs.v1.RefillProgress
-	(*ConfirmRefillReply)(nil),       // 202: lcfs.v1.ConfirmRefillReply
-	(*ScrubRequest)(nil),             // 203: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 204: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 205: lcfs.v1.Tally
-	(*Operations)(nil),               // 206: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 207: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 208: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 209: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 210: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 211: lcfs.v1.DashboardReply
-	nil,                              // 212: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 213: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 214: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 215: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 216: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 217: lcfs.v1.LineageReply.BackupIndexEntry
-	nil,                              // 218: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 219: lcfs.v1.SetReply.ValuesEntry
+	(*ListRecalls)(nil),              // 81: lcfs.v1.ListRecalls
+	(*Recalls)(nil),                  // 82: lcfs.v1.Recalls
+	(*ContestedDir)(nil),             // 83: lcfs.v1.ContestedDir
+	(*Rival)(nil),                    // 84: lcfs.v1.Rival
+	(*ListLocks)(nil),                // 85: lcfs.v1.ListLocks
+	(*FileLocks)(nil),                // 86: lcfs.v1.FileLocks
+	(*ListedLock)(nil),               // 87: lcfs.v1.ListedLock
+	(*Snapshots)(nil),                // 88: lcfs.v1.Snapshots
+	(*Temporary)(nil),                // 89: lcfs.v1.Temporary
+	(*TakeCleanUp)(nil),              // 90: lcfs.v1.TakeCleanUp
+	(*Snapshot)(nil),                 // 91: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 92: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 93: lcfs.v1.Redo
+	(*Servers)(nil),                  // 94: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 95: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 96: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 97: lcfs.v1.Server
+	(*Grant)(nil),                    // 98: lcfs.v1.Grant
+	(*Recall)(nil),                   // 99: lcfs.v1.Recall
+	(*Returned)(nil),                 // 100: lcfs.v1.Returned
+	(*Lock)(nil),                     // 101: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 102: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 103: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 104: lcfs.v1.LockLease
+	(*Report)(nil),                   // 105: lcfs.v1.Report
+	(*Attach)(nil),                   // 106: lcfs.v1.Attach
+	(*Inventory)(nil),                // 107: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 108: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 109: lcfs.v1.Held
+	(*Usage)(nil),                    // 110: lcfs.v1.Usage
+	(*DiskWarning)(nil),              // 111: lcfs.v1.DiskWarning
+	(*SickDisk)(nil),                 // 112: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 113: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 114: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 115: lcfs.v1.Damaged
+	(*Order)(nil),                    // 116: lcfs.v1.Order
+	(*Introduction)(nil),             // 117: lcfs.v1.Introduction
+	(*Attached)(nil),                 // 118: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 119: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 120: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 121: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 122: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 123: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 124: lcfs.v1.Quarantine
+	(*Offer)(nil),                    // 125: lcfs.v1.Offer
+	(*Reinstate)(nil),                // 126: lcfs.v1.Reinstate
+	(*Lack)(nil),                     // 127: lcfs.v1.Lack
+	(*Reinstated)(nil),               // 128: lcfs.v1.Reinstated
+	(*Distrust)(nil),                 // 129: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 130: lcfs.v1.Copy
+	(*ShareNoteRequest)(nil),         // 131: lcfs.v1.ShareNoteRequest
+	(*ShareNoteReply)(nil),           // 132: lcfs.v1.ShareNoteReply
+	(*Note)(nil),                     // 133: lcfs.v1.Note
+	(*ListSnapshotsRequest)(nil),     // 134: lcfs.v1.ListSnapshotsRequest
+	(*RetentionChange)(nil),          // 135: lcfs.v1.RetentionChange
+	(*ListSnapshotsReply)(nil),       // 136: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 137: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 138: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 139: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 140: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 141: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 142: lcfs.v1.ScheduleSnapshotsReply
+	(*RecordOffsiteRequest)(nil),     // 143: lcfs.v1.RecordOffsiteRequest
+	(*OffsiteOutcome)(nil),           // 144: lcfs.v1.OffsiteOutcome
+	(*OffsiteLosses)(nil),            // 145: lcfs.v1.OffsiteLosses
+	(*OffsiteDisk)(nil),              // 146: lcfs.v1.OffsiteDisk
+	(*RecordOffsiteReply)(nil),       // 147: lcfs.v1.RecordOffsiteReply
+	(*UnderstandsRequest)(nil),       // 148: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 149: lcfs.v1.UnderstandsReply
+	(*LineageRequest)(nil),           // 150: lcfs.v1.LineageRequest
+	(*LineageReply)(nil),             // 151: lcfs.v1.LineageReply
+	(*FindOriginalRequest)(nil),      // 152: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 153: lcfs.v1.FindOriginalReply
+	(*IdentifyClusterRequest)(nil),   // 154: lcfs.v1.IdentifyClusterRequest
+	(*IdentifyClusterReply)(nil),     // 155: lcfs.v1.IdentifyClusterReply
+	(*LockOffsiteRequest)(nil),       // 156: lcfs.v1.LockOffsiteRequest
+	(*OffsiteLock)(nil),              // 157: lcfs.v1.OffsiteLock
+	(*ScanStateRequest)(nil),         // 158: lcfs.v1.ScanStateRequest
+	(*StatePart)(nil),                // 159: lcfs.v1.StatePart
+	(*HoldOffsiteRequest)(nil),       // 160: lcfs.v1.HoldOffsiteRequest
+	(*HoldOffsiteReply)(nil),         // 161: lcfs.v1.HoldOffsiteReply
+	(*ListChunksRequest)(nil),        // 162: lcfs.v1.ListChunksRequest
+	(*ListChunksReply)(nil),          // 163: lcfs.v1.ListChunksReply
+	(*LocateChunkRequest)(nil),       // 164: lcfs.v1.LocateChunkRequest
+	(*LocateChunkReply)(nil),         // 165: lcfs.v1.LocateChunkReply
+	(*StatusRequest)(nil),            // 166: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 167: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 168: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 169: lcfs.v1.CreateTokenReply
+	(*CreateVolumeRequest)(nil),      // 170: lcfs.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),        // 171: lcfs.v1.CreateVolumeReply
+	(*SetVolumeRequest)(nil),         // 172: lcfs.v1.SetVolumeRequest
+	(*SetVolumeReply)(nil),           // 173: lcfs.v1.SetVolumeReply
+	(*SuspendVolumeRequest)(nil),     // 174: lcfs.v1.SuspendVolumeRequest
+	(*SuspendVolumeReply)(nil),       // 175: lcfs.v1.SuspendVolumeReply
+	(*DestroyVolumeRequest)(nil),     // 176: lcfs.v1.DestroyVolumeRequest
+	(*DestroyVolumeProgress)(nil),    // 177: lcfs.v1.DestroyVolumeProgress
+	(*VolumeMember)(nil),             // 178: lcfs.v1.VolumeMember
+	(*RevokeTokensRequest)(nil),      // 179: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 180: lcfs.v1.RevokeTokensReply
+	(*ListTokensRequest)(nil),        // 181: lcfs.v1.ListTokensRequest
+	(*ListTokensReply)(nil),          // 182: lcfs.v1.ListTokensReply
+	(*ListedToken)(nil),              // 183: lcfs.v1.ListedToken
+	(*InviterRequest)(nil),           // 184: lcfs.v1.InviterRequest
+	(*InviterReply)(nil),             // 185: lcfs.v1.InviterReply
+	(*Guest)(nil),                    // 186: lcfs.v1.Guest
+	(*GuestRequest)(nil),             // 187: lcfs.v1.GuestRequest
+	(*GuestReply)(nil),               // 188: lcfs.v1.GuestReply
+	(*SetRequest)(nil),               // 189: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 190: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 191: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 192: lcfs.v1.BackupPart
+	(*BeginBackupRequest)(nil),       // 193: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 194: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 195: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 196: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 197: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 198: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 199: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 200: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 201: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 202: lcfs.v1.ReplaceAuthorityProgress
+	(*LostChunksRequest)(nil),        // 203: lcfs.v1.LostChunksRequest
+	(*LostChunksReply)(nil),          // 204: lcfs.v1.LostChunksReply
+	(*RefillRoom)(nil),               // 205: lcfs.v1.RefillRoom
+	(*LostChunk)(nil),                // 206: lcfs.v1.LostChunk
+	(*RefillRequest)(nil),            // 207: lcfs.v1.RefillRequest
+	(*RefillProgress)(nil),           // 208: lcfs.v1.RefillProgress
+	(*ConfirmRefillReply)(nil),       // 209: lcfs.v1.ConfirmRefillReply
+	(*ScrubRequest)(nil),             // 210: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 211: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 212: lcfs.v1.Tally
+	(*Operations)(nil),               // 213: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 214: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 215: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 216: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 217: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 218: lcfs.v1.DashboardReply
+	nil,                              // 219: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 220: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 221: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 222: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 223: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 224: lcfs.v1.LineageReply.BackupIndexEntry
+	nil,                              // 225: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 226: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -17121,14 +17706,14 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	17,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
 	30,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
 	51,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	93,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	100, // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
 	52,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	85,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	92,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
 	54,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	95,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	96,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	97,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	97,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	102, // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	103, // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	104, // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	104, // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
 	56,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
 	61,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
 	60,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
@@ -17136,260 +17721,269 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	48,  // 18: lcfs.v1.Up.list_projects:type_name -> lcfs.v1.ListProjects
 	46,  // 19: lcfs.v1.Up.find_ruling:type_name -> lcfs.v1.FindRuling
 	43,  // 20: lcfs.v1.Up.make_room:type_name -> lcfs.v1.MakeRoom
-	82,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
-	82,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
+	89,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
+	89,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
 	67,  // 23: lcfs.v1.Up.list_edits:type_name -> lcfs.v1.ListEdits
 	72,  // 24: lcfs.v1.Up.find_creators:type_name -> lcfs.v1.FindCreators
 	74,  // 25: lcfs.v1.Up.list_machines:type_name -> lcfs.v1.ListMachines
 	77,  // 26: lcfs.v1.Up.flush_mounts:type_name -> lcfs.v1.FlushMounts
 	79,  // 27: lcfs.v1.Up.find_open:type_name -> lcfs.v1.FindOpen
-	83,  // 28: lcfs.v1.Up.take_clean_up:type_name -> lcfs.v1.TakeCleanUp
+	90,  // 28: lcfs.v1.Up.take_clean_up:type_name -> lcfs.v1.TakeCleanUp
 	64,  // 29: lcfs.v1.Up.find_names:type_name -> lcfs.v1.FindNames
-	11,  // 30: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
-	12,  // 31: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
-	16,  // 32: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
-	25,  // 33: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	50,  // 34: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	53,  // 35: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	87,  // 36: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	91,  // 37: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	92,  // 38: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	86,  // 39: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	32,  // 40: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	55,  // 41: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	57,  // 42: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	81,  // 43: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	59,  // 44: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	63,  // 45: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	49,  // 46: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
-	47,  // 47: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
-	44,  // 48: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
-	45,  // 49: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
-	68,  // 50: lcfs.v1.Down.edits:type_name -> lcfs.v1.Edits
-	73,  // 51: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
-	75,  // 52: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
-	78,  // 53: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
-	80,  // 54: lcfs.v1.Down.open_files:type_name -> lcfs.v1.OpenFiles
-	65,  // 55: lcfs.v1.Down.found_names:type_name -> lcfs.v1.FoundNames
-	94,  // 56: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	97,  // 57: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	94,  // 58: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	88,  // 59: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 60: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	94,  // 61: lcfs.v1.Hello.doubtful_locks:type_name -> lcfs.v1.Lock
-	97,  // 62: lcfs.v1.Welcome.regained:type_name -> lcfs.v1.LockLease
-	205, // 63: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
-	15,  // 64: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
-	14,  // 65: lcfs.v1.KeepAlive.stopped:type_name -> lcfs.v1.Program
-	21,  // 66: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
-	22,  // 67: lcfs.v1.Get.list:type_name -> lcfs.v1.List
-	24,  // 68: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
-	24,  // 69: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
-	20,  // 70: lcfs.v1.Get.firm:type_name -> lcfs.v1.FirmTurn
-	18,  // 71: lcfs.v1.Get.since:type_name -> lcfs.v1.Since
-	25,  // 72: lcfs.v1.Listing.rows:type_name -> lcfs.v1.Rows
-	26,  // 73: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
-	27,  // 74: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	23,  // 75: lcfs.v1.Rows.tree:type_name -> lcfs.v1.Listing
-	19,  // 76: lcfs.v1.Rows.delta:type_name -> lcfs.v1.Delta
-	29,  // 77: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	28,  // 78: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
-	31,  // 79: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	33,  // 80: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	34,  // 81: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	35,  // 82: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	36,  // 83: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	37,  // 84: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
-	38,  // 85: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
-	39,  // 86: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
-	41,  // 87: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
-	24,  // 88: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	40,  // 89: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
-	40,  // 90: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
-	40,  // 91: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
-	40,  // 92: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
-	25,  // 93: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	42,  // 94: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
-	58,  // 95: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	66,  // 96: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
-	70,  // 97: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	212, // 98: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
-	69,  // 99: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
-	71,  // 100: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
-	76,  // 101: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
-	84,  // 102: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	84,  // 103: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
-	84,  // 104: lcfs.v1.Snapshots.recent:type_name -> lcfs.v1.Snapshot
-	84,  // 105: lcfs.v1.Snapshots.clean_ups:type_name -> lcfs.v1.Snapshot
-	84,  // 106: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
-	90,  // 107: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	88,  // 108: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	90,  // 109: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 110: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	94,  // 111: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	94,  // 112: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	99,  // 113: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	100, // 114: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	103, // 115: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	106, // 116: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	107, // 117: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	108, // 118: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	101, // 119: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	118, // 120: lcfs.v1.Report.offer:type_name -> lcfs.v1.Offer
-	121, // 121: lcfs.v1.Report.reinstated:type_name -> lcfs.v1.Reinstated
-	110, // 122: lcfs.v1.Report.introduction:type_name -> lcfs.v1.Introduction
-	103, // 123: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	88,  // 124: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 125: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	102, // 126: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	28,  // 127: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	104, // 128: lcfs.v1.Usage.warnings:type_name -> lcfs.v1.DiskWarning
-	105, // 129: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 130: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	111, // 131: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	113, // 132: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	115, // 133: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	116, // 134: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	87,  // 135: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	123, // 136: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	117, // 137: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	122, // 138: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	112, // 139: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	119, // 140: lcfs.v1.Order.reinstate:type_name -> lcfs.v1.Reinstate
-	110, // 141: lcfs.v1.Order.introduction:type_name -> lcfs.v1.Introduction
-	114, // 142: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	120, // 143: lcfs.v1.Reinstate.chunks:type_name -> lcfs.v1.Lack
-	29,  // 144: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	28,  // 145: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	126, // 146: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
-	126, // 147: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
-	128, // 148: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	213, // 149: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
-	81,  // 150: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	214, // 151: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	215, // 152: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	84,  // 153: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	216, // 154: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	137, // 155: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
-	138, // 156: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
-	138, // 157: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
-	139, // 158: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
-	217, // 159: lcfs.v1.LineageReply.backup_index:type_name -> lcfs.v1.LineageReply.BackupIndexEntry
-	27,  // 160: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
-	27,  // 161: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
-	27,  // 162: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
-	87,  // 163: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
-	38,  // 164: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	38,  // 165: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
-	171, // 166: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
-	176, // 167: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
-	179, // 168: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
-	179, // 169: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	218, // 170: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	219, // 171: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	199, // 172: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
-	198, // 173: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
-	27,  // 174: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
-	87,  // 175: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	206, // 176: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	209, // 177: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 178: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 179: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 180: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 181: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	98,  // 182: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	159, // 183: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	161, // 184: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	172, // 185: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	172, // 186: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
-	174, // 187: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
-	163, // 188: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
-	165, // 189: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
-	167, // 190: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
-	169, // 191: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
-	177, // 192: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
-	177, // 193: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
-	177, // 194: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
-	180, // 195: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
-	147, // 196: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
-	149, // 197: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
-	151, // 198: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
-	153, // 199: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
-	155, // 200: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
-	157, // 201: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
-	182, // 202: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	184, // 203: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	186, // 204: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
-	188, // 205: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
-	190, // 206: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	192, // 207: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	203, // 208: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	196, // 209: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	200, // 210: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	200, // 211: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	194, // 212: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	127, // 213: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	130, // 214: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	132, // 215: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	134, // 216: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	210, // 217: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	136, // 218: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	141, // 219: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	145, // 220: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	143, // 221: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
-	207, // 222: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	124, // 223: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
-	5,   // 224: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 225: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 226: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 227: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	109, // 228: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	160, // 229: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	162, // 230: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	173, // 231: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	173, // 232: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	175, // 233: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	164, // 234: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	166, // 235: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	168, // 236: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
-	170, // 237: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	178, // 238: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	178, // 239: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	178, // 240: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	181, // 241: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	148, // 242: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	150, // 243: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	152, // 244: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	154, // 245: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	156, // 246: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	158, // 247: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	183, // 248: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	185, // 249: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	187, // 250: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	189, // 251: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	191, // 252: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	193, // 253: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	204, // 254: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	197, // 255: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	201, // 256: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	202, // 257: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	195, // 258: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	129, // 259: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	131, // 260: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	133, // 261: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	135, // 262: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	211, // 263: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	140, // 264: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	142, // 265: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	146, // 266: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	144, // 267: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
-	208, // 268: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	125, // 269: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
-	224, // [224:270] is the sub-list for method output_type
-	178, // [178:224] is the sub-list for method input_type
-	178, // [178:178] is the sub-list for extension type_name
-	178, // [178:178] is the sub-list for extension extendee
-	0,   // [0:178] is the sub-list for field type_name
+	81,  // 30: lcfs.v1.Up.list_recalls:type_name -> lcfs.v1.ListRecalls
+	85,  // 31: lcfs.v1.Up.list_locks:type_name -> lcfs.v1.ListLocks
+	11,  // 32: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
+	12,  // 33: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
+	16,  // 34: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
+	25,  // 35: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
+	50,  // 36: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	53,  // 37: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	94,  // 38: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	98,  // 39: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	99,  // 40: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	93,  // 41: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	32,  // 42: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	55,  // 43: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	57,  // 44: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	88,  // 45: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	59,  // 46: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	63,  // 47: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	49,  // 48: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
+	47,  // 49: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
+	44,  // 50: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
+	45,  // 51: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
+	68,  // 52: lcfs.v1.Down.edits:type_name -> lcfs.v1.Edits
+	73,  // 53: lcfs.v1.Down.creators:type_name -> lcfs.v1.Creators
+	75,  // 54: lcfs.v1.Down.machines:type_name -> lcfs.v1.Machines
+	78,  // 55: lcfs.v1.Down.mounts_flushed:type_name -> lcfs.v1.MountsFlushed
+	80,  // 56: lcfs.v1.Down.open_files:type_name -> lcfs.v1.OpenFiles
+	65,  // 57: lcfs.v1.Down.found_names:type_name -> lcfs.v1.FoundNames
+	82,  // 58: lcfs.v1.Down.recalls:type_name -> lcfs.v1.Recalls
+	86,  // 59: lcfs.v1.Down.file_locks:type_name -> lcfs.v1.FileLocks
+	101, // 60: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	104, // 61: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	101, // 62: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	95,  // 63: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 64: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
+	101, // 65: lcfs.v1.Hello.doubtful_locks:type_name -> lcfs.v1.Lock
+	104, // 66: lcfs.v1.Welcome.regained:type_name -> lcfs.v1.LockLease
+	212, // 67: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	15,  // 68: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
+	14,  // 69: lcfs.v1.KeepAlive.stopped:type_name -> lcfs.v1.Program
+	21,  // 70: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
+	22,  // 71: lcfs.v1.Get.list:type_name -> lcfs.v1.List
+	24,  // 72: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
+	24,  // 73: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
+	20,  // 74: lcfs.v1.Get.firm:type_name -> lcfs.v1.FirmTurn
+	18,  // 75: lcfs.v1.Get.since:type_name -> lcfs.v1.Since
+	25,  // 76: lcfs.v1.Listing.rows:type_name -> lcfs.v1.Rows
+	26,  // 77: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
+	27,  // 78: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
+	23,  // 79: lcfs.v1.Rows.tree:type_name -> lcfs.v1.Listing
+	19,  // 80: lcfs.v1.Rows.delta:type_name -> lcfs.v1.Delta
+	29,  // 81: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	28,  // 82: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
+	31,  // 83: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	33,  // 84: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	34,  // 85: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	35,  // 86: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	36,  // 87: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	37,  // 88: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
+	38,  // 89: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
+	39,  // 90: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
+	41,  // 91: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
+	24,  // 92: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	40,  // 93: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
+	40,  // 94: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
+	40,  // 95: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
+	40,  // 96: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
+	25,  // 97: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	42,  // 98: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
+	58,  // 99: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	66,  // 100: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
+	70,  // 101: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
+	219, // 102: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	69,  // 103: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
+	71,  // 104: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
+	76,  // 105: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
+	83,  // 106: lcfs.v1.Recalls.dirs:type_name -> lcfs.v1.ContestedDir
+	84,  // 107: lcfs.v1.Recalls.rivals:type_name -> lcfs.v1.Rival
+	84,  // 108: lcfs.v1.ContestedDir.mounts:type_name -> lcfs.v1.Rival
+	87,  // 109: lcfs.v1.FileLocks.locks:type_name -> lcfs.v1.ListedLock
+	101, // 110: lcfs.v1.ListedLock.lock:type_name -> lcfs.v1.Lock
+	91,  // 111: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	91,  // 112: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
+	91,  // 113: lcfs.v1.Snapshots.recent:type_name -> lcfs.v1.Snapshot
+	91,  // 114: lcfs.v1.Snapshots.clean_ups:type_name -> lcfs.v1.Snapshot
+	91,  // 115: lcfs.v1.Snapshots.further:type_name -> lcfs.v1.Snapshot
+	97,  // 116: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	95,  // 117: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	97,  // 118: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 119: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	101, // 120: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	101, // 121: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	106, // 122: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	107, // 123: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	110, // 124: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	113, // 125: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	114, // 126: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	115, // 127: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	108, // 128: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	125, // 129: lcfs.v1.Report.offer:type_name -> lcfs.v1.Offer
+	128, // 130: lcfs.v1.Report.reinstated:type_name -> lcfs.v1.Reinstated
+	117, // 131: lcfs.v1.Report.introduction:type_name -> lcfs.v1.Introduction
+	110, // 132: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	95,  // 133: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 134: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	109, // 135: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	28,  // 136: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	111, // 137: lcfs.v1.Usage.warnings:type_name -> lcfs.v1.DiskWarning
+	112, // 138: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 139: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	118, // 140: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	120, // 141: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	122, // 142: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	123, // 143: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	94,  // 144: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	130, // 145: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	124, // 146: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	129, // 147: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	119, // 148: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	126, // 149: lcfs.v1.Order.reinstate:type_name -> lcfs.v1.Reinstate
+	117, // 150: lcfs.v1.Order.introduction:type_name -> lcfs.v1.Introduction
+	121, // 151: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	127, // 152: lcfs.v1.Reinstate.chunks:type_name -> lcfs.v1.Lack
+	29,  // 153: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	28,  // 154: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	133, // 155: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
+	133, // 156: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
+	135, // 157: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
+	220, // 158: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	88,  // 159: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	221, // 160: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	222, // 161: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	91,  // 162: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	223, // 163: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	144, // 164: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
+	145, // 165: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
+	145, // 166: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
+	146, // 167: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
+	224, // 168: lcfs.v1.LineageReply.backup_index:type_name -> lcfs.v1.LineageReply.BackupIndexEntry
+	27,  // 169: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
+	27,  // 170: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
+	27,  // 171: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
+	94,  // 172: lcfs.v1.LocateChunkReply.servers:type_name -> lcfs.v1.Servers
+	38,  // 173: lcfs.v1.CreateVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	38,  // 174: lcfs.v1.SetVolumeRequest.rules:type_name -> lcfs.v1.SetProject
+	178, // 175: lcfs.v1.DestroyVolumeProgress.members:type_name -> lcfs.v1.VolumeMember
+	183, // 176: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
+	186, // 177: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
+	186, // 178: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
+	225, // 179: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	226, // 180: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	206, // 181: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
+	205, // 182: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
+	27,  // 183: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
+	94,  // 184: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
+	213, // 185: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	216, // 186: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 187: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 188: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 189: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 190: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	105, // 191: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	166, // 192: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	168, // 193: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	179, // 194: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	179, // 195: lcfs.v1.Admin.RevokeToken:input_type -> lcfs.v1.RevokeTokensRequest
+	181, // 196: lcfs.v1.Admin.ListTokens:input_type -> lcfs.v1.ListTokensRequest
+	170, // 197: lcfs.v1.Admin.CreateVolume:input_type -> lcfs.v1.CreateVolumeRequest
+	172, // 198: lcfs.v1.Admin.SetVolume:input_type -> lcfs.v1.SetVolumeRequest
+	174, // 199: lcfs.v1.Admin.SuspendVolume:input_type -> lcfs.v1.SuspendVolumeRequest
+	176, // 200: lcfs.v1.Admin.DestroyVolume:input_type -> lcfs.v1.DestroyVolumeRequest
+	184, // 201: lcfs.v1.Admin.OpenInvitation:input_type -> lcfs.v1.InviterRequest
+	184, // 202: lcfs.v1.Admin.AwaitGuest:input_type -> lcfs.v1.InviterRequest
+	184, // 203: lcfs.v1.Admin.CloseInvitation:input_type -> lcfs.v1.InviterRequest
+	187, // 204: lcfs.v1.Admin.AnswerInvitation:input_type -> lcfs.v1.GuestRequest
+	154, // 205: lcfs.v1.Admin.IdentifyCluster:input_type -> lcfs.v1.IdentifyClusterRequest
+	156, // 206: lcfs.v1.Admin.LockOffsite:input_type -> lcfs.v1.LockOffsiteRequest
+	158, // 207: lcfs.v1.Admin.ScanState:input_type -> lcfs.v1.ScanStateRequest
+	160, // 208: lcfs.v1.Admin.HoldOffsite:input_type -> lcfs.v1.HoldOffsiteRequest
+	162, // 209: lcfs.v1.Admin.ListChunks:input_type -> lcfs.v1.ListChunksRequest
+	164, // 210: lcfs.v1.Admin.LocateChunk:input_type -> lcfs.v1.LocateChunkRequest
+	189, // 211: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	191, // 212: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	193, // 213: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	195, // 214: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	197, // 215: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	199, // 216: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	210, // 217: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	203, // 218: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	207, // 219: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	207, // 220: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	201, // 221: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	134, // 222: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	137, // 223: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	139, // 224: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	141, // 225: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	217, // 226: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	143, // 227: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	148, // 228: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	152, // 229: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	150, // 230: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
+	214, // 231: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	131, // 232: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
+	5,   // 233: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 234: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 235: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 236: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	116, // 237: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	167, // 238: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	169, // 239: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	180, // 240: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	180, // 241: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	182, // 242: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	171, // 243: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	173, // 244: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	175, // 245: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
+	177, // 246: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	185, // 247: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	185, // 248: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	185, // 249: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	188, // 250: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	155, // 251: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	157, // 252: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	159, // 253: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	161, // 254: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	163, // 255: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	165, // 256: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	190, // 257: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	192, // 258: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	194, // 259: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	196, // 260: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	198, // 261: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	200, // 262: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	211, // 263: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	204, // 264: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	208, // 265: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	209, // 266: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	202, // 267: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	136, // 268: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	138, // 269: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	140, // 270: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	142, // 271: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	218, // 272: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	147, // 273: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	149, // 274: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	153, // 275: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	151, // 276: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
+	215, // 277: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	132, // 278: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
+	233, // [233:279] is the sub-list for method output_type
+	187, // [187:233] is the sub-list for method input_type
+	187, // [187:187] is the sub-list for extension type_name
+	187, // [187:187] is the sub-list for extension extendee
+	0,   // [0:187] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -17427,6 +18021,8 @@ func file_pkg_wire_control_proto_init() {
 		(*Up_FindOpen)(nil),
 		(*Up_TakeCleanUp)(nil),
 		(*Up_FindNames)(nil),
+		(*Up_ListRecalls)(nil),
+		(*Up_ListLocks)(nil),
 	}
 	file_pkg_wire_control_proto_msgTypes[8].OneofWrappers = []any{
 		(*Down_Welcome)(nil),
@@ -17455,6 +18051,9 @@ func file_pkg_wire_control_proto_init() {
 		(*Down_MountsFlushed)(nil),
 		(*Down_OpenFiles)(nil),
 		(*Down_FoundNames)(nil),
+		(*Down_Recalls)(nil),
+		(*Down_FileLocks)(nil),
+		(*Down_Waiting)(nil),
 		(*Down_Lock)(nil),
 		(*Down_RecallLocks)(nil),
 	}
@@ -17473,7 +18072,7 @@ func file_pkg_wire_control_proto_init() {
 	file_pkg_wire_control_proto_msgTypes[37].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[41].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[52].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[97].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[104].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -17486,7 +18085,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Reinstated)(nil),
 		(*Report_Introduction)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[108].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[115].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -17499,21 +18098,21 @@ func file_pkg_wire_control_proto_init() {
 		(*Order_Reinstate)(nil),
 		(*Order_Introduction)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[123].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[126].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[127].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[128].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[129].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[144].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[158].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[164].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[130].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[133].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[134].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[135].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[136].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[151].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[165].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[171].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   219,
+			NumMessages:   226,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

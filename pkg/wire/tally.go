@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"math"
 	"time"
 
 	"lcfs/pkg/tally"
@@ -11,7 +12,7 @@ func NewTally(s *tally.Sum) *Tally {
 	if *s == (tally.Sum{}) {
 		return nil
 	}
-	t := &Tally{Read: s.Read, Written: s.Written, Failed: s.Failed}
+	t := &Tally{Read: s.Read, Written: s.Written, Failed: s.Failed, LeaseWait: uint64(s.LeaseWait)}
 	for k := range tally.Kinds {
 		last := -1
 		for i, n := range s.Took[k] {
@@ -29,7 +30,8 @@ func NewTally(s *tally.Sum) *Tally {
 
 // Sum returns the mount's counts. It leaves out kinds and buckets that only later releases know.
 func (t *Tally) Sum() *tally.Sum {
-	s := &tally.Sum{Read: t.GetRead(), Written: t.GetWritten(), Failed: t.GetFailed()}
+	s := &tally.Sum{Read: t.GetRead(), Written: t.GetWritten(), Failed: t.GetFailed(),
+		LeaseWait: time.Duration(min(t.GetLeaseWait(), math.MaxInt64))}
 	for _, o := range t.GetOperations() {
 		if o.Kind < uint32(tally.Kinds) {
 			s.Time[o.Kind] += time.Duration(o.Time)

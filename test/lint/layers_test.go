@@ -25,7 +25,7 @@ var layers = []struct {
 	{folders: []string{"test"}},
 	{folders: []string{"cmd/lcfs"}}, // without the folders that other lines name
 	{folders: commandFolders("mountcmd", "servercmd", "admincmd", "projectcmd", "filecmd", "keycmd", "offsitecmd",
-		"volumecmd", "clientcmd", "keyfilecmd", "statuscmd", "hint", "complete"), sealed: true},
+		"volumecmd", "clientcmd", "keyfilecmd", "statuscmd", "topcmd", "hint", "complete"), sealed: true},
 	{folders: commandFolders("notify")},
 	{folders: commandFolders("target")},
 	{folders: commandFolders("destination")},
@@ -45,7 +45,7 @@ var layers = []struct {
 		"internal/allowance", "internal/clustersetting", "internal/election", "internal/when",
 		"pkg/slots", "pkg/version", "internal/diskstall", "pkg/ownaddr"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "pkg/lookup", "internal/filecmp", "pkg/wait", "pkg/units",
-		"internal/retention", "internal/undoplan", "pkg/platform",
+		"internal/retention", "internal/undoplan", "internal/top", "pkg/platform",
 		"pkg/mountpoint"}, sealed: true},
 }
 

@@ -238,6 +238,7 @@ type DiskUsage struct {
 	Full          bool          // it has no room for a chunk; a fast disk makes room by itself, and is never full
 	RecentDamages int           // damaged replicas, until a day after the last one
 	Stalled       time.Duration // see diskstall.Meter.Stalled
+	BusyPercent   uint32        // see diskstall.Meter.BusyPercent
 }
 
 // Usage returns the current state of the disks.
@@ -250,7 +251,7 @@ func (s *Store) Usage() (u Usage) {
 			Quarantined: d.quarantined.Load(), Sick: why != ""}
 		if !failed {
 			own.Full, own.RecentDamages = !d.fast && capacity > 0 && free < roomForChunk, d.damage.count()
-			own.Stalled = d.stalls.Stalled()
+			own.Stalled, own.BusyPercent = d.stalls.Stalled(), d.stalls.BusyPercent()
 		}
 		u.Disks = append(u.Disks, own)
 		u.Quarantined += d.quarantined.Load()

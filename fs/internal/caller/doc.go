@@ -28,6 +28,8 @@
 //	                                    ActsForOthers    fallocate or copy clears set-ID bits
 //	a snapshot's file has other         GroupsOf         no group or access list admits the
 //	permissions now                                      program
+//	lcfs top names a program            ProcessOf        its calls count in a row without a name
+//	lcfs top refuses a container        IsInContainer    only the request's uid counts
 //
 // Users would lose something without each of these. Add no further name of a program: a name is a
 // guess at what the program will do.

@@ -84,3 +84,32 @@ func WorkingNode(thread uint32, dev string) lcfs.Ino {
 	b := handle.Bytes()
 	return lcfs.Ino(binary.NativeEndian.Uint32(b))<<32 | lcfs.Ino(binary.NativeEndian.Uint32(b[4:]))
 }
+
+// Process describes a process for people.
+type Process struct {
+	PID  uint32
+	UID  uint32 // with which the thread uses files
+	Name string // as ps shows it
+}
+
+// ProcessOf returns the process of a thread. ok is false if /proc does not show it. Unlike
+// ProgramOf and CommandOf, it is safe during every request: it needs no lock that a program holds
+// in execve(2) or in a page fault.
+func ProcessOf(thread uint32) (p Process, ok bool) {
+	status := readStatus(strconv.Itoa(int(thread)))
+	pids, uids := status.ids("Tgid"), status.ids("Uid")
+	if len(pids) == 0 || len(uids) <= forFiles {
+		return p, false
+	}
+	if pids[0] != thread { // a thread may have a name of its own
+		status = readStatus(status["Tgid"])
+	}
+	return Process{PID: pids[0], UID: uids[forFiles], Name: unescapeName.Replace(status["Name"])}, true
+}
+
+var unescapeName = strings.NewReplacer(`\\`, `\`, `\n`, "\n")
+
+// IsInContainer reports whether a thread runs in a pid namespace below that of this process.
+func IsInContainer(thread uint32) bool {
+	return len(readStatus(strconv.Itoa(int(thread))).ids("NSpid")) > len(readStatus("self").ids("NSpid"))
+}

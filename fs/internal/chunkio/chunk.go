@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/meta"
@@ -123,9 +124,13 @@ func (c *chunk) run() {
 func (c *chunk) open() *failure {
 	avoid, backoff := c.w.avoidListAndBackoff()
 	if backoff > 0 {
+		step := c.beginStep(c.w.causeOfBackoff())
 		_ = wait.Sleep(c.w.ctx, backoff) // Open reports the end of ctx
+		step.End()
 	}
+	step := c.beginStep(waits.Masters)
 	row, err := c.w.cfg.Master.Open(c.w.ctx, avoid, c.compacts, c.replicas)
+	step.End()
 	if err != nil {
 		return &failure{opening, err}
 	}
@@ -145,7 +150,9 @@ func (c *chunk) open() *failure {
 		if c.compacts {
 			ctx = ForUpkeep(ctx)
 		}
+		step := c.beginStep(waits.Chunkservers)
 		c.chain, err = c.w.cfg.Servers.Open(ctx, row)
+		step.End()
 	}
 	if err != nil {
 		c.chain = nil
@@ -159,6 +166,14 @@ func (c *chunk) open() *failure {
 	c.tail = lcfs.ChunkHeaderSize
 	c.out = make([]byte, 0, frameBlocks*(c.w.cfg.BlockSize+lcfs.BlockOverhead))
 	return nil
+}
+
+// beginStep begins a wait of the chunk. It does not count if no program waits for the chunk.
+func (c *chunk) beginStep(cause waits.Cause) waits.Step {
+	if c.compacts {
+		return waits.Step{}
+	}
+	return c.w.cfg.Uploads.Begin(cause)
 }
 
 // isDone reports whether a retired chunk has nothing left to do.
@@ -416,6 +431,7 @@ func (c *chunk) sendSealed() *failure {
 		return nil
 	}
 	c.hashSealed()
+	defer c.beginStep(waits.Chunkservers).End()
 	err := c.w.cfg.Fault.At("chunkio.append")
 	off := c.tail - uint32(len(c.out))
 	if taker, ok := c.chain.(Taker); err == nil && ok {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -110,7 +111,9 @@ func (c *chunk) syncAndCommit(b batch, commit *meta.ChunkCommit) {
 		return
 	}
 	go func() {
+		step := c.beginStep(waits.Chunkservers)
 		receipts, err := c.chain.Sync(c.w.ctx, commit.Length, commit.Root)
+		step.End()
 		if err != nil {
 			c.handleCommitResult(b, commit, &failure{writing, err})
 			return
@@ -123,7 +126,10 @@ func (c *chunk) syncAndCommit(b batch, commit *meta.ChunkCommit) {
 // submitCommit passes a batch to the Committer. send works as in Starter.
 func (c *chunk) submitCommit(b batch, commit *meta.ChunkCommit) (send func(attend bool)) {
 	updates, chunks := b.fileUpdates(c.w.cfg.BlockSize), []meta.ChunkCommit{*commit}
+	step := c.beginStep(waits.Masters)
+	ctx := step.Context(c.w.ctx)
 	done := func(err error) {
+		step.End()
 		if deferred, ok := err.(Deferred); ok {
 			b.result, err = deferred.Result, nil
 		}
@@ -134,9 +140,9 @@ func (c *chunk) submitCommit(b batch, commit *meta.ChunkCommit) (send func(atten
 		}
 	}
 	if s, ok := c.w.cfg.Commits.(Starter); ok {
-		return s.Start(context.WithValue(c.w.ctx, previousKey{}, b.previous), updates, chunks, done)
+		return s.Start(context.WithValue(ctx, previousKey{}, b.previous), updates, chunks, done)
 	}
-	return func(bool) { go func() { done(c.w.cfg.Commits.Commit(c.w.ctx, updates, chunks)) }() }
+	return func(bool) { go func() { done(c.w.cfg.Commits.Commit(ctx, updates, chunks)) }() }
 }
 
 // takeUnsentCommit returns the function that sends the commit started while turn was held. Without

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/internal/handover"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
@@ -153,9 +154,10 @@ type Config struct {
 	// negative number before Done; nil = none.
 	CountMemory func(bytes int64)
 	// Full is how long a job waits for room before it fails with NoSpace; 0 = 3 s.
-	Full  time.Duration
-	Log   *slog.Logger // nil = none
-	Fault *fault.Set   // points: chunkio.open, .append, .commit, .close
+	Full    time.Duration
+	Uploads *waits.Uploads // gets the Writer's waits; may be nil
+	Log     *slog.Logger   // nil = none
+	Fault   *fault.Set     // points: chunkio.open, .append, .commit, .close
 }
 
 func (c Config) withDefaults() Config {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -375,6 +376,14 @@ func (w *Writer) LacksRoom() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return time.Since(w.noRoomAt) < 2*maxBackoff
+}
+
+// causeOfBackoff returns the reason for the pause before a new chunk.
+func (w *Writer) causeOfBackoff() waits.Cause {
+	if w.LacksRoom() {
+		return waits.Space
+	}
+	return waits.Chunkservers
 }
 
 // noteAppend is called after each append.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -76,6 +77,7 @@ func (d *Data) readCommitted(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, re
 	if err != nil {
 		return 0, err
 	}
+	defer waits.For(ctx, waits.Chunkservers).End()
 	if r := rest[0]; len(rest) == 1 && r.Len >= streamFrom && !d.line().isFar() && d.ahead.isSequential(ino, r) {
 		n, steady := d.streamExtents(ctx, fid, extents, r.Off, dst[r.Off-off:r.End()-off])
 		if rest[0] = (lcfs.Range{Off: r.Off + int64(n), Len: r.Len - int64(n)}); steady {

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"lcfs/fs/internal/shares"
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 )
 
@@ -54,11 +55,20 @@ func (b *budget) awaitRoom(ctx context.Context, who shares.Party, n int, pressur
 		freed := b.freed
 		b.mu.Unlock()
 		pressure()
-		select {
-		case <-freed:
-		case <-ctx.Done():
-			return 0, lcfs.E("write", lcfs.Interrupted, ctx.Err())
+		if err := awaitUpload(ctx, "write", freed); err != nil {
+			return 0, err
 		}
+	}
+}
+
+// awaitUpload waits for an event that needs written bytes on the servers.
+func awaitUpload(ctx context.Context, op string, done <-chan struct{}) error {
+	defer waits.For(ctx, waits.Upload).End()
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return lcfs.E(op, lcfs.Interrupted, ctx.Err())
 	}
 }
 

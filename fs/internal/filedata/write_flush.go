@@ -8,6 +8,7 @@ import (
 
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/shares"
+	"lcfs/fs/internal/waits"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/ranges"
@@ -193,10 +194,8 @@ func (d *Data) awaitJobs(ctx context.Context, jobs []*job) error {
 	}
 	d.hurryJobs(jobs)
 	for _, j := range jobs {
-		select {
-		case <-j.done:
-		case <-ctx.Done():
-			return lcfs.E("flush", lcfs.Interrupted, ctx.Err())
+		if err := awaitUpload(ctx, "flush", j.done); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -369,6 +368,7 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rul
 	d.meter.beginJob(j, int64(len(b)))
 	d.writer.Write(j)
 	f.mu.Unlock()
+	defer waits.For(ctx, waits.Upload).End()
 	ctx.Done() // as in awaitJobs
 	d.writer.Attend()
 	select {

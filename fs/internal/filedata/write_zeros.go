@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -22,6 +23,7 @@ func (d *Data) StoreZeros(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules
 	done := make(chan error, 1)
 	d.writer.Write(&chunkio.Job{Ino: ino, FID: fid, Runs: []chunkio.Run{{Parts: parts}}, Stored: &stored, Wait: true,
 		Replicas: rules.Replicas, Done: func(err error) { done <- err }})
+	defer waits.For(ctx, waits.Upload).End()
 	select {
 	case err := <-done:
 		stored.Origin = fid

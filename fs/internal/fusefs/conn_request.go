@@ -14,6 +14,7 @@ import (
 	"lcfs/fs/internal/interrupt"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/shares"
+	"lcfs/fs/internal/waits"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
@@ -124,6 +125,7 @@ type call struct {
 	opcode     uint32
 	node       uint64
 	thread     uint32 // the calling thread; 0: it is outside this pid namespace
+	uid        uint32 // see request.uidInHeader
 	eager      bool   // an interrupt ends the request at once
 	brief      bool   // the request does not wait for unreachable masters; see cutOff
 	writesBack bool   // see request.isWriteBack
@@ -132,8 +134,10 @@ type call struct {
 	purpose  purpose
 	target   lcfs.Ino // see request.targetIno
 	guard    interrupt.Guard
+	clock    waits.Clock
 	killed   atomic.Bool // see endKilledCall
 	answered atomic.Bool // see claimAnswer
+	sampled  atomic.Bool // lcfs top counts the request, as a program waits for it
 
 	party shares.Party // set by the handlers whose operations need a share
 	fence losses.Fence // see admitRequest
@@ -159,7 +163,7 @@ var _ context.Context = (*call)(nil)
 // Deadline is never set.
 func (c *call) Deadline() (t time.Time, ok bool) { return t, false }
 
-// Value has only the request's note, its party, its fence and its guard.
+// Value has only the request's note, its party, its fence, its guard and its clock.
 func (c *call) Value(key any) any {
 	switch key.(type) {
 	case handover.NoteKey:
@@ -170,6 +174,8 @@ func (c *call) Value(key any) any {
 		return &c.fence
 	case interrupt.GuardKey:
 		return &c.guard
+	case waits.Key:
+		return &c.clock
 	}
 	return nil
 }
@@ -187,6 +193,7 @@ func (c *call) Done() <-chan struct{} {
 	defer c.mu.Unlock()
 	if c.done == nil {
 		c.done = make(chan struct{})
+		c.clock.Start(c.conn.uploads)
 		if !c.conn.beginWait(c) {
 			c.cancelLocked()
 		}

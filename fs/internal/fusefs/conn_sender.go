@@ -32,6 +32,12 @@ func (r *request) senderUID() (uid uint32, ok bool) {
 	return uid, uid != noID
 }
 
+// knownSenderUID is like senderUID, but ok is also false if the thread may act for another user.
+func (r *request) knownSenderUID() (uid uint32, ok bool) {
+	uid, ok = r.senderUID()
+	return uid, ok && (r.uidInHeader() != noID || !caller.ActsForOthers(r.thread))
+}
+
 // uidInHeader returns the program's uid if the request has it, and noID otherwise.
 //
 // A connection that allows idmapped mounts gets no program's uid, not even through an ordinary

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +17,7 @@ import (
 
 	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/waits"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
@@ -42,6 +45,7 @@ type conn struct {
 	owners       ops.Owners                 // translates the ids in requests and answers
 	receivers    attrReceivers
 	tally        *tally.Counter
+	uploads      *waits.Uploads
 	holder       handover.Holder // nil: the mount ends with this process
 	buffers      inBuffers
 
@@ -84,7 +88,8 @@ func newConn(fd int, cfg Config) (*conn, error) {
 	}
 	limit := cmp.Or(cfg.MemoryLimit, defaultBudget)
 	return &conn{fd: fd, log: cfg.Log, tally: cfg.Tally, holder: cfg.Holder, standby: standby, owners: cfg.Owners,
-		budget: newWaitBudget(limit), waitsForServers: cfg.WaitsForServers, mostReaders: int(limit / maxWrite / 2),
+		uploads: cfg.Uploads,
+		budget:  newWaitBudget(limit), waitsForServers: cfg.WaitsForServers, mostReaders: int(limit / maxWrite / 2),
 		buffers: inBuffers{cfg.Shared, make(chan *inBuffer, spares)}, ended: make(chan struct{}),
 		spare: make(chan *request, spares), waiting: map[uint64]*call{}, lost: make(chan struct{}),
 		top: cmp.Or(cfg.Top, lcfs.RootIno), isLocal: cfg.IsLocal, interruptionOf: caller.InterruptionOf}, nil
@@ -257,6 +262,7 @@ func (c *conn) beginCall(r *request) {
 	r.conn, r.unique, r.opcode, r.node, r.thread = c, h.Unique, h.Opcode, h.NodeId, h.Pid
 	r.readAt, r.kind, r.brief, r.writesBack = time.Now(), tally.None, false, r.isWriteBack()
 	r.eager, r.purpose, r.target = r.mayWaitForLock(), r.findPurpose(), r.targetIno()
+	r.uid = r.uidInHeader()
 	r.guard.Init(c.lost)
 	r.cost, r.oldPages = int64(waitCost+cap(r.in)+r.written), r.payload(maxWrite)[page:max(page, r.written)]
 	if c.holder != nil {
@@ -335,14 +341,16 @@ func (c *conn) markDead() {
 		c.standby.end()
 		c.budget.liftLimit()
 	}
-	calls := make([]*call, 0, len(c.waiting))
-	for _, w := range c.waiting {
-		calls = append(calls, w)
-	}
 	c.mu.Unlock()
-	for _, w := range calls {
+	for _, w := range c.listWaiting() {
 		w.cancel()
 	}
+}
+
+func (c *conn) listWaiting() []*call {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Values(c.waiting))
 }
 
 func (c *conn) cancelBriefCalls() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"lcfs/fs/internal/activity"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/shares"
 	"lcfs/fs/internal/snapshotfs"
@@ -20,16 +21,18 @@ import (
 type filesystem struct {
 	vol *ops.Volume
 	trees
-	log    *slog.Logger
-	debug  bool
-	fault  *fault.Set
-	latest latestPins
-	cutOff *cutOff
+	log     *slog.Logger
+	debug   bool
+	fault   *fault.Set
+	latest  latestPins
+	cutOff  *cutOff
+	monitor *activity.Monitor
 
 	// as in Config
 	trust       func() time.Duration
 	checkHealth func() error
 	flushAll    func(context.Context) error
+	reporter    Reporter
 
 	dirSync bool // see runDurably
 
@@ -44,7 +47,7 @@ func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
 	c := &cutOff{vol: t.live, shared: cfg.Shared}
 	return &filesystem{vol: t.live, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault, cutOff: c,
 		latest: latestPins{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options), trust: cfg.Trust,
-		checkHealth: cfg.CheckHealth, flushAll: cfg.Flush,
+		checkHealth: cfg.CheckHealth, flushAll: cfg.Flush, reporter: cfg.Reporter,
 		files: files{vol: t.live, handles: h, locks: l, syncer: newMappingSyncer(dir, h),
 			openRetries: t.live.NewOpenRetries()},
 		dirs: dirs{vol: t.live, trees: t, handles: h, places: newDirPlaces(), cutOff: c}, fileLocks: l}
@@ -158,12 +161,14 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	if !isOperation(h.Opcode) {
 		return fuse.ENOSYS
 	}
+	r.sampled.Store(operations[h.Opcode].kind != tally.None || h.Opcode == opSetlkw)
 	fs.awaitMovedEntry(r)
 	r.noteChangeCounts()
 	op := operations[h.Opcode].name
 	r.kind = operations[h.Opcode].kind
 	err := r.adjustInterruption(fs.runOperation(r, op))
-	if r.hasWaited() && !r.claimAnswer() {
+	hasWaited := r.hasWaited()
+	if hasWaited && !r.claimAnswer() {
 		fs.discardAnswer(r, err)
 		return noReply
 	}
@@ -171,7 +176,8 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 		fs.places.noteAnswer(r)
 	}
 	status := fs.statusOf(op, err)
-	r.addToTally(h.Opcode, status)
+	r.addToTally(status)
+	fs.noteActivity(r, hasWaited, status)
 	if fs.fault != nil {
 		_ = fs.fault.At("fuse.answer." + op)
 	}
@@ -204,14 +210,25 @@ func (fs *filesystem) runOperation(r *request, op string) error {
 }
 
 // addToTally adds a request to the tally: the bytes read or written, or a failure with EIO.
-func (r *request) addToTally(opcode uint32, status fuse.Status) {
-	switch {
+func (r *request) addToTally(status fuse.Status) {
+	switch read, written := r.countBytes(status); {
 	case status == fuse.EIO:
 		r.conn.tally.Failed()
-	case status != fuse.OK:
-	case opcode == opRead:
-		r.conn.tally.Read(r.n)
-	case opcode == opWrite:
-		r.conn.tally.Wrote(int(argsOf[fuse.WriteIn](r).Size))
+	case read > 0:
+		r.conn.tally.Read(read)
+	case written > 0:
+		r.conn.tally.Wrote(written)
 	}
+}
+
+// countBytes returns the bytes that a request has read or written.
+func (r *request) countBytes(status fuse.Status) (read, written int) {
+	switch {
+	case status != fuse.OK:
+	case r.opcode == opRead:
+		return r.n, 0
+	case r.opcode == opWrite:
+		return 0, int(argsOf[fuse.WriteIn](r).Size)
+	}
+	return 0, 0
 }

@@ -171,6 +171,13 @@ func (p *dirPlaces) pathOf(top, ino lcfs.Ino) (below string) {
 	return ""
 }
 
+// nameOf returns the name of a directory, or "" if it is unknown.
+func (p *dirPlaces) nameOf(ino lcfs.Ino) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.of[ino].name
+}
+
 // moveOf returns the move that a thread has met, or nil.
 func (p *dirPlaces) moveOf(thread uint32) *dirMove {
 	if !p.met.Load() {

@@ -155,6 +155,9 @@ func (fs *filesystem) getxattr(r *request) error {
 	if name == QueryHealth || name == QueryFlush {
 		return fs.answerQuery(r, name)
 	}
+	if isTopQuery(name) {
+		return fs.answerTopQuery(r, name)
+	}
 	value, err := fs.cutOff.getXattr(r, fs.treeOf(r.ino()), name)
 	return r.answerXattr(r.conn.owners.LocalXattr(name, value), err)
 }

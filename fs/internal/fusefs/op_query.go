@@ -12,7 +12,7 @@ import (
 // A query is an extended attribute that each file of a mount answers, and no listing shows. Its
 // value is empty for success, and otherwise the text of an error. Unlike an ioctl, a query needs no
 // open file, and the kernel checks no permission for the namespace "system". So a query reaches a
-// mount that cannot read its own top directory.
+// mount that cannot read its own top directory. op_top.go has the queries with other values.
 const (
 	QueryHealth = "system.lcfs.health" // Config.CheckHealth
 	QueryFlush  = "system.lcfs.flush"  // Config.Flush
@@ -42,15 +42,19 @@ func (fs *filesystem) answerQuery(r *request, name string) error {
 // kernel.
 func Query(path, name string) error {
 	text := make([]byte, maxQueryAnswer)
+	switch n, err := getValue(path, name, text); {
+	case err != nil:
+		return &os.PathError{Op: "ask the mount at", Path: path, Err: err}
+	case n > 0:
+		return lcfs.E("mount", lcfs.Unavailable, errors.New(string(text[:n])))
+	}
+	return nil
+}
+
+func getValue(path, name string, value []byte) (n int, err error) {
 	for {
-		switch n, err := unix.Lgetxattr(path, name, text); {
-		case err == unix.EINTR:
-		case err != nil:
-			return &os.PathError{Op: "ask the mount at", Path: path, Err: err}
-		case n > 0:
-			return lcfs.E("mount", lcfs.Unavailable, errors.New(string(text[:n])))
-		default:
-			return nil
+		if n, err = unix.Lgetxattr(path, name, value); err != unix.EINTR {
+			return n, err
 		}
 	}
 }

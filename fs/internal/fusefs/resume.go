@@ -219,7 +219,7 @@ func (s *Server) startInherited(in *inheritedRequest, fault bool) {
 }
 
 func failWithEIO(r *request) fuse.Status {
-	r.addToTally(r.opcode, fuse.EIO)
+	r.addToTally(fuse.EIO)
 	return fuse.EIO
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
@@ -181,9 +180,9 @@ func (fs *filesystem) adjustRemoveError(r *request, name string, err error) erro
 // refuseClosed refuses a program that may not use a node of a snapshot any more; see "Closed files"
 // in package snapshotfs. A thread that acts for others, as in the kernel's NFS server, is not root.
 func (fs *filesystem) refuseClosed(r *request) error {
-	uid, isKnown := r.senderUID()
+	uid, isKnown := r.knownSenderUID()
 	user := snapshotfs.User{UID: r.conn.owners.Users.Stored(uid), Groups: r.storedGroups}
-	if !isKnown || (r.uidInHeader() == noID && caller.ActsForOthers(r.thread)) {
+	if !isKnown {
 		user = snapshotfs.User{UID: noID, Groups: func() []uint32 { return nil }}
 	}
 	return fs.snapshots.RefuseClosed(r.call, r.ino(), user)

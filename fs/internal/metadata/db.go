@@ -13,6 +13,7 @@ import (
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/quota"
 	"lcfs/fs/internal/shares"
+	"lcfs/fs/internal/waits"
 	"lcfs/internal/handover"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
@@ -351,6 +352,9 @@ func (v *DB) commitAlone(ctx context.Context, tx *Tx) error {
 	began := time.Now()
 	err := v.journal.sendAlone(ctx, tx.b)
 	v.series.noteWait(began)
+	if err == nil && tx.b.contested && !tx.alone { // a write lease would have saved the wait
+		waits.ClockOf(ctx).NoteRival()
+	}
 	if err == nil && ctx.Value(upkeepKey{}) == nil {
 		tx.noteChange()
 	}

@@ -36,6 +36,16 @@ func (v *DB) CachedRecord(ino lcfs.Ino) meta.Inode {
 	return rec
 }
 
+// CachedHome returns the Home of an inode, or 0 if the cache lacks the inode.
+func (v *DB) CachedHome(ino lcfs.Ino) lcfs.Ino {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if n := v.nodes[ino]; n != nil {
+		return n.Rec.Home()
+	}
+	return 0
+}
+
 // CachedXattr is like CachedRecord, for an extended attribute. The value is nil if the inode has no
 // such attribute. The caller must not change it.
 func (v *DB) CachedXattr(ino lcfs.Ino, name string) (value []byte, isCached bool) {

@@ -153,7 +153,7 @@ func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 	if b.inherited {
 		j.noteInheritedAnswer()
 	}
-	b.err, b.leased = err, r.GetLeased()
+	b.err, b.leased, b.contested = err, r.GetLeased(), r.GetContested()
 	close(b.done)
 }
 

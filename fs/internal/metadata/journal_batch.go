@@ -63,7 +63,8 @@ type batch struct {
 	lost bool
 	// leased says that nothing of the batch took effect, because another mount had a lease or a
 	// turn on its inodes. Valid after done.
-	leased bool
+	leased    bool
+	contested bool // see wire.Result
 
 	// For the next process; see inherit_records.go.
 	changes   []handover.Record

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wait"
@@ -99,7 +100,13 @@ func (j *journal) awaitCargo(ctx context.Context) error {
 		return nil
 	}
 	j.sendNextBatch()
-	return j.cache.runUnlocked(func() error { return awaitChannel(ctx, c.ended) })
+	return j.cache.runUnlocked(func() error { return awaitUpload(ctx, c.ended) })
+}
+
+// awaitUpload is awaitChannel for an event that needs written bytes on the servers.
+func awaitUpload(ctx context.Context, ch <-chan struct{}) error {
+	defer waits.For(ctx, waits.Upload).End()
+	return awaitChannel(ctx, ch)
 }
 
 func (j *journal) awaitCargoUnlocked(ctx context.Context) error {

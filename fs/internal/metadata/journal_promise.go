@@ -90,7 +90,7 @@ func (ps *promises) lastInDir(dir lcfs.Ino, moment uint64) (last *Promise) {
 
 // restartTxWhenOver makes a Tx start again when the promise is over.
 func (p *Promise) restartTxWhenOver(tx *Tx) error {
-	return tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, p.done) })
+	return tx.requestFetch(func(ctx context.Context) error { return awaitUpload(ctx, p.done) })
 }
 
 // ChangeUnseen is like Change, for changes that no other program can see yet: files without a name,
@@ -163,7 +163,7 @@ func (v *DB) AwaitPromise(ctx context.Context, ino lcfs.Ino) error {
 	defer v.mu.Unlock()
 	for _, p := range v.promises.list {
 		if p.Ino == ino { // an inode has at most one promise: a second link waits for the first
-			return v.runUnlocked(func() error { return awaitChannel(ctx, p.done) })
+			return v.runUnlocked(func() error { return awaitUpload(ctx, p.done) })
 		}
 	}
 	return nil
@@ -214,7 +214,7 @@ func (p *Promise) asBatch() *batch {
 // error. c.mu is not held while waiting.
 func (ps *promises) awaitAll(ctx context.Context, c *cache) (broken error) {
 	for _, p := range slices.Clone(ps.list) {
-		if err := c.runUnlocked(func() error { return awaitChannel(ctx, p.done) }); err != nil {
+		if err := c.runUnlocked(func() error { return awaitUpload(ctx, p.done) }); err != nil {
 			return err
 		}
 		if p.err != nil {

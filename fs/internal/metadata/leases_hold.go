@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 )
 
@@ -243,6 +244,7 @@ func (c *cache) awaitReturn(ctx context.Context, r *Returning) error {
 	if r == nil {
 		return nil
 	}
+	waits.ClockOf(ctx).NoteRival()
 	defer c.countQueuedRead()()
 	select {
 	case <-r.returned:

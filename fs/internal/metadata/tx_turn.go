@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -31,6 +32,7 @@ type contest struct {
 // prepareRetry prepares tx for another try after the masters have refused its change, because of
 // old rows or another mount's lease or turn. mu is held, but not while waiting.
 func (v *DB) prepareRetry(ctx context.Context, tx *Tx) (err error) {
+	waits.ClockOf(ctx).NoteRival()
 	c := &tx.contest
 	tx.begin, tx.strict = tx.b.sent, true // the refusal carried the current records
 	c.stopWatching()

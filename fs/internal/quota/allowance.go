@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -96,9 +97,11 @@ func (rs *Rooms) Spend(ctx context.Context, id lcfs.ProjectID, c Cost) (ok bool,
 		default:
 			_, released := rs.expectedAndReleasedCounts(r)
 			var again bool
+			span := waits.For(ctx, waits.Space)
 			if again, err = rs.master.MakeRoom(ctx, id, waited); err == nil {
 				err = sleepOrInterrupt(ctx, pause)
 			}
+			span.End()
 			waited += min(rs.master.Clock()-began, longestRound)
 			freed = !again && released >= expected
 		}

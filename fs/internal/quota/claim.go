@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wait"
 )
@@ -92,6 +93,7 @@ func (rs *Rooms) ClaimAfterFlush(ctx context.Context, id lcfs.ProjectID, need Ne
 	}
 	r, leave := rs.pinRoom(id)
 	defer leave()
+	defer waits.For(ctx, waits.Space).End()
 	q, waited := request{need: need.Amount, overdraw: need.Overdraw, exact: true}, time.Duration(0)
 	expected, _ := rs.expectedAndReleasedCounts(r)
 	for pause := time.Duration(0); ; pause = min(max(2*pause, firstPause), lastPause) {

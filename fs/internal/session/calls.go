@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -19,11 +20,12 @@ import (
 
 // call is one request and the callback for its answer.
 type call struct {
-	up   *wire.Up
-	seq  uint64                  // 0 unless it is a command
-	done func(*wire.Down, error) // nil if the request gets no answer
-	sent time.Duration           // when it was last sent
-	over bool                    // the caller has stopped waiting
+	up    *wire.Up
+	seq   uint64                  // 0 unless it is a command
+	done  func(*wire.Down, error) // nil if the request gets no answer
+	sent  time.Duration           // when it was last sent
+	over  bool                    // the caller has stopped waiting
+	clock *waits.Clock            // of the program that waits; may be nil
 }
 
 // openCommand is a command without a result.
@@ -146,7 +148,7 @@ func (cs *calls) roundTrip(ctx context.Context, up *wire.Up) (*wire.Down, error)
 		err error
 	}
 	ch := make(chan reply, 1)
-	c := &call{up: up, done: func(d *wire.Down, err error) { ch <- reply{d, err} }}
+	c := &call{up: up, clock: waits.ClockOf(ctx), done: func(d *wire.Down, err error) { ch <- reply{d, err} }}
 	cs.mu.Lock()
 	if err := cs.barred; err != nil || cs.closed {
 		if cs.closed {

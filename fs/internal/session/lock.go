@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 	"lcfs/pkg/wire"
@@ -18,7 +19,20 @@ const cancelFor = 3 * time.Second
 // master's decisions, and before the next hello. The error kinds are Locked, Deadlock, NoLocks, and
 // Interrupted if ctx ended first. After Interrupted the lock was not granted, unless the master was
 // unreachable.
-func (cs *calls) Lock(ctx context.Context, l locks.Lock, wait bool, took func(error)) error {
+func (s *Session) Lock(ctx context.Context, l locks.Lock, wait bool, took func(error)) error {
+	if !wait {
+		return s.requestLock(ctx, l, wait, took)
+	}
+	span, began := waits.For(ctx, waits.Lock), time.Now()
+	defer span.End()
+	err := s.requestLock(ctx, l, wait, took)
+	if time.Since(began) < 2*max(s.RoundTrip(), nearTrip) { // the lock was free
+		span.Correct(waits.Masters)
+	}
+	return err
+}
+
+func (cs *calls) requestLock(ctx context.Context, l locks.Lock, wait bool, took func(error)) error {
 	what := wire.SetLock_TRY
 	if wait {
 		what = wire.SetLock_WAIT
@@ -70,6 +84,13 @@ func (cs *calls) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error
 	}
 	other, err := d.GetLock().Of(lcfs.SessionID{})
 	return &other, err
+}
+
+// ListLocks returns the locks on a file, and the requests that wait. Kind Unsupported: the leader
+// is too old.
+func (cs *calls) ListLocks(ctx context.Context, ino lcfs.Ino) (*wire.FileLocks, error) {
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_ListLocks{ListLocks: &wire.ListLocks{Ino: uint64(ino)}}})
+	return d.GetFileLocks(), err
 }
 
 // LeaseLocks asks for the right to decide about a file's locks, and returns at once. answered is

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 
+	"lcfs/fs/internal/waits"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -13,7 +14,26 @@ func (cs *calls) Get(ctx context.Context, get *wire.Get) (*wire.Rows, error) {
 	if d.GetRows() == nil && err == nil {
 		err = lcfs.Errorf("read rows", lcfs.Corrupt, "answer without rows")
 	}
+	if d.GetRows().GetContested() {
+		waits.ClockOf(ctx).NoteRival()
+	}
 	return d.GetRows(), err
+}
+
+// noteWaiting handles the leader's report that a request waits for other mounts.
+func (cs *calls) noteWaiting(id uint64) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if c := cs.asked[id]; c != nil {
+		c.clock.NoteRival()
+	}
+}
+
+// ListRecalls returns the recent recalls of leases in the volume. Kind Unsupported: the leader is
+// too old.
+func (cs *calls) ListRecalls(ctx context.Context) (*wire.Recalls, error) {
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_ListRecalls{ListRecalls: &wire.ListRecalls{}}})
+	return d.GetRecalls(), err
 }
 
 // StatFS returns the cluster's capacity and free space.

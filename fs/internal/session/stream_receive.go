@@ -115,6 +115,8 @@ func (s *Session) handleUnsolicited(st *stream, d *wire.Down) error {
 		s.handleGrant(b.Grant)
 	case *wire.Down_Recall:
 		s.handleRecall(b.Recall)
+	case *wire.Down_Waiting:
+		s.noteWaiting(b.Waiting)
 	case *wire.Down_RecallRoom:
 		if s.cfg.RecallRoom != nil {
 			s.cfg.RecallRoom(lcfs.ProjectID(b.RecallRoom.Project))

@@ -41,6 +41,7 @@ func Describe(rows []state.Server, known map[lcfs.ServerID]Info, draining lcfs.S
 			if u.FastCapacity > 0 {
 				c.Fast = &status.FastDisks{Used: u.FastUsed, Capacity: u.FastCapacity, Reach: u.FastSeconds}
 			}
+			c.BusyDisk = status.NewBusyDisk(state.CleanText(u.BusiestDisk), u.BusyPercent)
 			if u.OverdueDisk != "" {
 				c.Overdue = &status.OverdueScrub{Dir: state.CleanText(u.OverdueDisk), Age: u.OverdueSeconds}
 			}

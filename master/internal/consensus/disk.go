@@ -57,3 +57,6 @@ func (n *Node) HasLatelyCeded() bool {
 // DiskStallSeconds returns the time that the disk of this node's log has lately lost to stalls, or
 // 0: see package diskstall.
 func (n *Node) DiskStallSeconds() uint32 { return uint32(n.log.Stalled() / time.Second) }
+
+// DiskBusyPercent returns the share of the last seconds in which the log has waited for its disk.
+func (n *Node) DiskBusyPercent() uint32 { return n.log.BusyPercent() }

@@ -58,6 +58,7 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 		s.Unreachable = !m.Node.IsReachable() || leader == "" && m.search.isUnreachableByPeer()
 		s.Alive, s.Disk, s.Parted, s.Version = !s.Unreachable, m.diskSpace(), m.Parted(), m.Version
 		s.CannotStart, s.DiskStallSeconds = m.findStartProblem(), m.Node.DiskStallSeconds()
+		s.BusyDisk = status.NewBusyDisk("", m.Node.DiskBusyPercent())
 		s.Certificate = status.NewCertificate(m.Dir.Identity.Current().Cert.Leaf, nil)
 		return s
 	})
@@ -207,6 +208,7 @@ func (m *Master) Answer() *wire.UnderstandsReply {
 		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost(), Build: m.Version,
 		Now: time.Now().UnixNano(), CannotStart: m.findStartProblem(), DiskStallSeconds: m.Node.DiskStallSeconds(),
 		Zone: m.Zone, Standby: m.Standby, CannotLead: m.State.IsFull() || parted.Unkept != "" || m.Node.HasLatelyCeded()}
+	r.DiskBusyPercent = m.Node.DiskBusyPercent()
 	_, r.Leads, _ = m.Node.Leader()
 	if parted.Until != nil {
 		r.KeptUntil = parted.Until.UnixNano()
@@ -219,6 +221,7 @@ func ReadAnswer(s *status.Master, r *wire.UnderstandsReply) {
 	s.Disk = status.Disk{Free: r.GetDiskFree(), Size: r.GetDiskSize()}
 	s.Parted = status.Parted{Kept: r.GetKept(), Unkept: r.GetParted()}
 	s.CannotStart, s.DiskStallSeconds = state.CleanText(r.GetCannotStart()), r.GetDiskStallSeconds()
+	s.BusyDisk = status.NewBusyDisk("", r.GetDiskBusyPercent())
 	s.Zone, s.Standby = state.CleanText(r.GetZone()), r.GetStandby()
 	if r != nil {
 		s.Version = version.OfPeer(r.Build)

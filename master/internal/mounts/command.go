@@ -326,6 +326,7 @@ func (q *commandPipeline) buildResultMessage(p *proposal, r *state.Result) *wire
 		}
 	case r.Kind == 0 && p.commit != nil:
 		result.Freed = inosToWire(r.Inodes)
+		result.Contested = p.access != nil && p.access.MayLoseRace() && p.access.IsContested()
 	case r.Kind == lcfs.Conflict && p.commit != nil:
 		get := &wire.Get{}
 		for i := range p.commit.Inodes {

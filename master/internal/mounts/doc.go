@@ -22,7 +22,8 @@
 //
 // Any mount may read its volume's edits and the names of the machines in them (edits.go). It may
 // have all mounts of the volume flush before that (flush.go); one goroutine answers those requests
-// of a stream. A mount may also ask which machines have a file open (opens.go).
+// of a stream. A mount may also ask which machines have a file open (opens.go) or locked
+// (lock_list.go), and which ones have lately recalled one another's leases (recalls.go).
 //
 // # Invariants
 //

@@ -80,7 +80,7 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 		t.all.cfg.Metrics.Got(time.Since(began))
 		t.finishRequest()
 	}
-	if !asksForTurn(g) && t.tryGet(id, g, &dirs) {
+	if !asksForTurn(g) && t.tryGet(id, g, &dirs, false) {
 		finish()
 		return
 	}
@@ -117,8 +117,8 @@ func (t *mountStream) answerAtOnce(id uint64, g *wire.Get) bool {
 
 // tryGet answers a Get, unless it has to wait for the lease of another session. dirs are the
 // directories whose leases are known to cover the rows. Reading may reveal more such directories;
-// tryGet then adds them and reads again.
-func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (isAnswered bool) {
+// tryGet then adds them and reads again. hasWaited says that other sessions have delayed the Get.
+func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet, hasWaited bool) (isAnswered bool) {
 	for {
 		access := t.beginGetAccess(g, dirs.list)
 		if access == nil {
@@ -137,6 +137,7 @@ func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (isAnswered b
 			continue
 		}
 		t.endAccess(access, true)
+		rows.Contested = hasWaited || access.IsContested()
 		t.sendAfterKeyring(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: rows}})
 		return true
 	}

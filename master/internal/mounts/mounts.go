@@ -122,6 +122,7 @@ type Mounts struct {
 	byID    map[lcfs.SessionID]*mountStream
 	resumed chan struct{} // nil unless the volume is suspended; closed by Resume
 	tallies tallies
+	recent  recallLog
 	events  status.MountEvents
 	// the last takeover of each session that has reported one; a value never changes
 	takeovers map[lcfs.SessionID]*status.Takeover
@@ -145,7 +146,7 @@ func (vs *Volumes) addMounts(n lcfs.VolumeNumber, known []lcfs.SessionID) *Mount
 		rounds:      map[lcfs.ProjectID]*freeRound{},
 		gate:        make(chan struct{}), turns: map[*sessions.Turn]chan<- time.Duration{}}
 	all.table, all.locks.Closed = sessions.New(time.Now(), all.term.Number, known), true
-	all.opens = all.table.Opens
+	all.opens, all.table.NoteRecall = all.table.Opens, all.noteRecall
 	all.view(func(v *state.View) {
 		if row, further := v.Volume(n); further {
 			all.project, all.log = row.Project, all.log.With("volume", row.Name)

@@ -12,10 +12,20 @@ import (
 func (vs *Volumes) ListSessions() []status.Mount {
 	rows := vs.readSessions()
 	out := make([]status.Mount, 0, len(rows))
+	rivalries := map[*Mounts]*rivalry{}
 	for i := range rows {
-		if all := vs.find(rows[i].Volume()); all != nil {
-			out = append(out, all.describeSession(&rows[i]))
+		all := vs.find(rows[i].Volume())
+		if all == nil {
+			continue
 		}
+		m := all.describeSession(&rows[i])
+		if m.Traffic.LeaseWait >= status.NotableWait {
+			if rivalries[all] == nil {
+				rivalries[all] = all.sumRecalls()
+			}
+			m.Rivals = rivalries[all].listRivalsOf(m.Place())
+		}
+		out = append(out, m)
 	}
 	return out
 }

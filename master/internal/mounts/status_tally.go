@@ -52,12 +52,8 @@ func (t *mountStream) addTally(s *tally.Sum) {
 // add adds a mount's report to its own tally and to the total.
 func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum, now time.Time) {
 	t.all.Add(s)
-	m := t.of[sid]
-	if m == nil {
-		m = &mountTally{}
-		t.of[sid] = m
-	}
-	more := status.Tally{Read: s.Read, Written: s.Written, Failed: s.Failed, Time: s.Time}
+	m := t.findOrAdd(sid)
+	more := status.Tally{Read: s.Read, Written: s.Written, Failed: s.Failed, Time: s.Time, LeaseWait: s.LeaseWait}
 	for k := range tally.Kinds {
 		more.Count[k] = s.Count(k)
 	}
@@ -69,7 +65,14 @@ func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum, now time.Time) {
 	m.reported = now
 	m.traffic = status.Traffic{Read: m.Read, Written: m.Written, Rates: status.Rates{
 		ReadRate: float64(s.Read) / seconds, WriteRate: float64(s.Written) / seconds,
-		OperationRate: float64(s.Count()) / seconds}}
+		OperationRate: float64(s.Count()) / seconds}, LeaseWait: s.LeaseWait.Seconds() / seconds}
+}
+
+func (t *tallies) findOrAdd(sid lcfs.SessionID) *mountTally {
+	if t.of[sid] == nil {
+		t.of[sid] = &mountTally{}
+	}
+	return t.of[sid]
 }
 
 func (all *Mounts) noteNewMount() {

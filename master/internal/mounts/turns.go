@@ -42,6 +42,9 @@ type waitingGet struct {
 	dirs   *dirSet          // see tryGet
 	finish func()           // called once, when the Get has its answer or needs none
 	late   <-chan time.Time // ends the wait of upkeep: programs in its mount may need the same inode
+
+	hasWaited  bool // a turn did not begin at once
+	isReported bool // the mount knows that
 }
 
 // answerInTurn answers a Get in its turn, and returns when that is over. If reading reveals further
@@ -72,12 +75,13 @@ func (w *waitingGet) takeTurn() (isFinished bool) {
 		t.all.updateSessions(func(table *sessions.Table) { t.all.sendLeaseActions(table.EndTurn(time.Now(), turn)) })
 	}
 	defer end()
+	w.hasWaited = w.hasWaited || len(begun) == 0
 	length, ok := w.await(turn, nil, begun)
 	if !ok {
 		return true
 	}
 	defer time.AfterFunc(length, end).Stop() // answering may block, if the mount reads nothing
-	if !t.tryGet(w.id, w.g, w.dirs) {
+	if !t.tryGet(w.id, w.g, w.dirs, w.hasWaited) {
 		return false
 	}
 	if w.finish(); r.Firm {
@@ -119,6 +123,7 @@ func (w *waitingGet) await(turn *sessions.Turn, gate <-chan struct{},
 		case <-w.late:
 			isLate = true
 		case <-time.After(time.Second):
+			w.reportWait()
 			if turn != nil {
 				t.all.updateSessions(func(table *sessions.Table) { table.RetryTurn(turn) })
 			}
@@ -126,6 +131,14 @@ func (w *waitingGet) await(turn *sessions.Turn, gate <-chan struct{},
 	}
 	w.refuseUpkeep()
 	return 0, false
+}
+
+// reportWait tells the mount, once, that the Get waits for other mounts.
+func (w *waitingGet) reportWait() {
+	if !w.isReported {
+		w.isReported = true
+		w.t.out.push(&wire.Down{Body: &wire.Down_Waiting{Waiting: w.id}})
+	}
 }
 
 func (w *waitingGet) refuseUpkeep() {

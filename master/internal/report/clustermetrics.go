@@ -33,6 +33,7 @@ type clusterMetrics struct {
 	leases, recalled, unsettled, oldest        emitter
 	mountCount, mountTime, mountRead, wrote    emitter
 	mountErrors, oneZone, zoneFull, recent     emitter
+	mountRecalls, mountLeaseWait               emitter
 
 	coding   codingMetrics
 	projects projectMetrics
@@ -120,6 +121,10 @@ func (c *clusterMetrics) declareMountCounters() {
 	c.wrote = c.newCounter("lcfs_cluster_mount_written_bytes_total", "Bytes written"+of, labels...)
 	c.mountErrors = c.newCounter("lcfs_cluster_mount_io_errors_total",
 		"Operations that ended with an input/output error"+of, labels...)
+	c.mountRecalls = c.newCounter("lcfs_cluster_mount_lease_recalls_total",
+		"Recalls of leases, caused or suffered"+of, append(labels, "role")...)
+	c.mountLeaseWait = c.newCounter("lcfs_cluster_mount_lease_wait_seconds_total",
+		"How long programs have waited because of other mounts"+of, labels...)
 }
 
 // Describe lists all metrics.
@@ -264,6 +269,9 @@ func (c *clusterMetrics) collectMounts(ch chan<- prometheus.Metric, all []status
 		c.mountRead(ch, float64(t.Read), at[:]...)
 		c.wrote(ch, float64(t.Written), at[:]...)
 		c.mountErrors(ch, float64(t.Failed), at[:]...)
+		c.mountRecalls(ch, float64(t.RecallsCaused), append(at[:], "caused")...)
+		c.mountRecalls(ch, float64(t.RecallsSuffered), append(at[:], "suffered")...)
+		c.mountLeaseWait(ch, t.LeaseWait.Seconds(), at[:]...)
 		for k := tally.None + 1; k < tally.Kinds; k++ {
 			if t.Count[k] > 0 {
 				c.mountCount(ch, float64(t.Count[k]), append(at[:], k.String())...)

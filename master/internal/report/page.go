@@ -127,7 +127,7 @@ func (p *Page) cutLists() {
 		if m.State != "live" && m.State != status.Suspended {
 			return math.MaxInt
 		}
-		return int(m.Oldest)
+		return int(m.Oldest) + min(len(m.Rivals), 1)
 	}
 	mounts, projects := p.Status.Mounts, p.Status.Projects
 	slices.SortStableFunc(mounts, func(a, b status.Mount) int {

@@ -2,6 +2,7 @@ package sessions
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -86,3 +87,33 @@ func (all *disputes) pruneOld(now time.Time) {
 		all.many = 2*len(all.of) + 64
 	}
 }
+
+// Conflict is a request of one session that meets the lease of another one.
+type Conflict struct {
+	Dir           lcfs.Ino
+	Asker, Holder lcfs.SessionID
+}
+
+// ListConflictsSince returns a Conflict for each lease that a turn has awaited since a time, or
+// longer.
+func (t *Table) ListConflictsSince(since time.Time) (all []Conflict) {
+	for ino, queue := range t.queues.of {
+		i := slices.IndexFunc(queue, func(u *Turn) bool { return !u.isFree && !u.queued.After(since) })
+		if i < 0 {
+			continue
+		}
+		ino = t.leasesCovering([]lcfs.Ino{ino})[0]
+		if d := t.dirs[ino]; d != nil {
+			for _, h := range d.holders {
+				if asker := queue[i].session.sid; h.recalled && h.sid != asker {
+					all = append(all, Conflict{Dir: ino, Asker: asker, Holder: h.sid})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// IsContested reports whether sessions kept taking a directory of the access from one another when
+// it began.
+func (v *Access) IsContested() bool { return v.contested }

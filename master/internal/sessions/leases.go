@@ -36,10 +36,11 @@ type dirUse struct {
 // Access is a request under way that reads or changes inodes which the leases on some directories
 // cover.
 type Access struct {
-	sid   lcfs.SessionID
-	write bool
-	alone bool
-	dirs  []lcfs.Ino
+	sid       lcfs.SessionID
+	write     bool
+	alone     bool
+	dirs      []lcfs.Ino
+	contested bool // see IsContested
 
 	commit  *pendingCommit
 	mayLose bool  // see MayLoseRace
@@ -77,7 +78,7 @@ func (t *Table) tryAccess(now time.Time, u dirUse, dirs []lcfs.Ino, patient bool
 	if recalls, free := t.clearLeases(now, u, dirs, patient); !free {
 		return nil, recalls
 	}
-	return t.openAccess(u, dirs), nil
+	return t.openAccess(now, u, dirs), nil
 }
 
 // leasesCovering returns the leases that a request on dirs has to do with.
@@ -103,7 +104,7 @@ func (t *Table) clearLeases(now time.Time, u dirUse, dirs []lcfs.Ino, patient bo
 }
 
 // openAccess records a request that no lease conflicts with.
-func (t *Table) openAccess(u dirUse, dirs []lcfs.Ino) *Access {
+func (t *Table) openAccess(now time.Time, u dirUse, dirs []lcfs.Ino) *Access {
 	v := &Access{sid: u.sid, write: u.write, alone: t.alone == u.sid, dirs: t.leasesCovering(dirs), commit: u.commit}
 	for _, ino := range v.dirs {
 		d := t.dirs[ino]
@@ -112,6 +113,7 @@ func (t *Table) openAccess(u dirUse, dirs []lcfs.Ino) *Access {
 			t.dirs[ino] = d
 		}
 		d.uses = append(d.uses, u)
+		v.contested = v.contested || t.disputes.isRepeated(now, ino)
 	}
 	return v
 }
@@ -144,6 +146,9 @@ func (t *Table) recallConflicting(now time.Time, sid lcfs.SessionID, write bool,
 			free = false
 			if !h.recalled {
 				recalls = t.recallForRequest(recalls, now, ino, h, patient)
+				if t.NoteRecall != nil {
+					t.NoteRecall(Conflict{Dir: ino, Asker: sid, Holder: h.sid})
+				}
 			} else if s := t.sessions[h.sid]; !patient && !s.hasRecallDeadline(ino) {
 				// the deadline begins now; a second recall could cross the return
 				delete(s.unhurried, ino)

@@ -85,6 +85,8 @@ func (t *Table) addSession(sid lcfs.SessionID, heard time.Time) *session {
 // Table holds one leader's knowledge of the sessions during its term.
 type Table struct {
 	Opens *Opens
+	// NoteRecall, if not nil, gets each lease that a request recalls. It must not use the table.
+	NoteRecall func(Conflict)
 
 	sessions map[lcfs.SessionID]*session
 	sessionTotals

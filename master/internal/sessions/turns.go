@@ -164,7 +164,7 @@ func (t *Table) tryTurn(now time.Time, u *Turn) []Action {
 	if !isFree || u.Firm && t.waitsForOthers(now, u) {
 		return recalls
 	}
-	u.access = t.openAccess(use, u.Dirs)
+	u.access = t.openAccess(now, use, u.Dirs)
 	u.access.turn, u.access.series = u, u.Series
 	if t.Silent(now, use.sid) {
 		u.Firm, u.Length = false, 0

@@ -88,13 +88,14 @@ func Points() map[string]int {
 	return all
 }
 
+const maxLinks = 40 // symbolic links in one path, as in Linux
+
 // findPlace returns the lcfs mount, of any user, that contains path, and the path relative to that
 // mount. at.point is "" if there is no such mount. find does not follow a symbolic link inside a
 // mount, because the mount may hang.
 func findPlace(path string) (at place, below string, err error) {
-	const links = 40
 	real, err := filepath.Abs(path)
-	for range links {
+	for range maxLinks {
 		if dir, err := filepath.EvalSymlinks(filepath.Dir(real)); err == nil {
 			real = filepath.Join(dir, filepath.Base(real))
 		}
@@ -166,4 +167,59 @@ func MountAround(path string) (point string) {
 		}
 	}
 	return point
+}
+
+// ListTops returns, for each lcfs mount of any user, the first point that shows all of it.
+func ListTops() (points []string) {
+	isListed := map[string]bool{}
+	for _, m := range listPlaces("fuse.lcfs") {
+		if m.root == "/" && !isListed[m.device] {
+			isListed[m.device], points = true, append(points, m.point)
+		}
+	}
+	return points
+}
+
+// FindTop returns a point that shows all of the lcfs mount that contains path. Unlike MountOf, it
+// looks up no name in such a mount. The errors are ErrNotMounted and ErrOnlyBound.
+func FindTop(path string) (point string, err error) {
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(WorkingDir(), path)
+	}
+	path = filepath.Clean(path)
+	for links := 0; MountAround(path) == ""; links++ {
+		next, found := followFirstLink(path)
+		if !found || links == maxLinks {
+			return "", ErrNotMounted
+		}
+		path = next
+	}
+	var around place
+	all, point := listPlaces("fuse.lcfs"), MountAround(path)
+	for _, m := range all {
+		if m.point == point {
+			around = m
+		}
+	}
+	for _, m := range slices.Concat([]place{around}, all) {
+		if m.device == around.device && m.root == "/" {
+			return m.point, nil
+		}
+	}
+	return "", ErrOnlyBound
+}
+
+// followFirstLink replaces the first symbolic link in a clean, absolute path by its target.
+func followFirstLink(path string) (next string, found bool) {
+	dir, names := "/", strings.Split(path, "/")
+	for i, name := range names {
+		if target, err := os.Readlink(filepath.Join(dir, name)); err == nil {
+			if filepath.IsAbs(target) {
+				dir = "/"
+			}
+			return filepath.Join(dir, target, filepath.Join(names[i+1:]...)), true
+		}
+		dir = filepath.Join(dir, name)
+	}
+	return "", false
 }

@@ -2,6 +2,8 @@ package filecmd
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,14 +15,18 @@ import (
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
 	"lcfs/internal/status"
+	"lcfs/internal/top"
 	"lcfs/pkg/units"
 )
 
 func infoCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "info PATH", Short: "Show whether a file is safe, and where its bytes are",
-		Long: `Saves the changes of the mount, and says how many chunkservers may fail before a file is lost. For a directory, the command says that of the
+		Use: "info PATH", Short: "Show whether a file is safe, who has locked it, and where its bytes are",
+		Long: `Names the machine and the process of each lock on a file, and of each request that waits for one. Every user of the
+mount gets these lines. The rest is for the user who has mounted.
+
+The command then saves the changes of the mount, and says how many chunkservers may fail before a file is lost. For a directory, the command says that of the
 files below it, and counts them; it stops after 10,000 names. The answer rests on what the masters know, while
 'lcfs verify' reads the disks.
 
@@ -29,34 +35,50 @@ its code and shards. An open chunk has room for more; the bytes in it are durabl
 block of 32 KiB takes SLOT bytes.`,
 		Example: "  lcfs info /mnt/data/film.mkv\n  lcfs info /mnt/data/photos", Args: cli.ExactArgs(1, "one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p, q, err := target.FindFile(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			info, err := p.Info(cmd.Context(), q)
-			if err != nil {
-				return cli.Fail("look at "+args[0], err, "")
-			}
-			if asJSON {
-				return cli.PrintJSON(cmd.OutOrStdout(), info)
-			}
-			var s fs.Safety
-			if p.IsCopy {
-				fmt.Fprintf(cmd.OutOrStdout(), "This %s is in an offsite copy, which 'lcfs offsite check' checks.\n", info.Type)
-			} else if s, err = p.Safety(cmd.Context(), q); err == nil {
-				fmt.Fprintln(cmd.OutOrStdout(), describeSafety(info.Type, s))
-				if s.Saved > 0 {
-					fmt.Fprintf(cmd.OutOrStdout(), "Compression saves %s: each replica takes %s.\n",
-						status.DescribeSaving(s.Saved, s.Bytes), cli.Size(uint64(s.Bytes-s.Saved)))
-				}
-			} else {
-				return cli.Fail("look at "+args[0], err, "")
-			}
-			return printInfo(cmd.OutOrStdout(), info, s.Away)
+			return runInfo(cmd.Context(), cmd.OutOrStdout(), args[0], asJSON)
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// fileReport is the JSON of 'lcfs info'. Either part may be missing.
+type fileReport struct {
+	*fs.Info
+	*top.FileLocks
+}
+
+func runInfo(ctx context.Context, w io.Writer, path string, asJSON bool) error {
+	locks := findLocks(path)
+	if !asJSON { // first, because the rest may wait for the servers
+		printLocks(w, locks)
+	}
+	p, q, err := target.FindFile(ctx, path)
+	if err != nil && locks != nil && asJSON {
+		return errors.Join(err, cli.PrintJSON(w, fileReport{nil, locks}))
+	} else if err != nil {
+		return err
+	}
+	info, err := p.Info(ctx, q)
+	if err != nil {
+		return cli.Fail("look at "+path, err, "")
+	}
+	if asJSON {
+		return cli.PrintJSON(w, fileReport{&info, locks})
+	}
+	var s fs.Safety
+	if p.IsCopy {
+		fmt.Fprintf(w, "This %s is in an offsite copy, which 'lcfs offsite check' checks.\n", info.Type)
+	} else if s, err = p.Safety(ctx, q); err == nil {
+		fmt.Fprintln(w, describeSafety(info.Type, s))
+		if s.Saved > 0 {
+			fmt.Fprintf(w, "Compression saves %s: each replica takes %s.\n",
+				status.DescribeSaving(s.Saved, s.Bytes), cli.Size(uint64(s.Bytes-s.Saved)))
+		}
+	} else {
+		return cli.Fail("look at "+path, err, "")
+	}
+	return printInfo(w, info, s.Away)
 }
 
 // describeSafety says in a sentence or two whether a file of this type, or a tree, is safe.

@@ -89,6 +89,8 @@ func (s *statusReport) print(w io.Writer) error {
 	s.printVolumes(w)
 	s.printProjects(w)
 	s.printBusiest(w)
+	s.printSlowedMounts(w)
+	s.printBusyDisks(w)
 	printKeyRenewal(w, s.KeyRenewal)
 	s.printUpgrade(w)
 	defer printUnsent(w, s.Unsent)

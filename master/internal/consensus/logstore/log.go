@@ -321,6 +321,9 @@ func (l *Store) CurrentWriteAge() time.Duration {
 // Stalled returns diskstall.Meter.Stalled for the log's disk.
 func (l *Store) Stalled() time.Duration { return l.stalls.Stalled() }
 
+// BusyPercent is diskstall.Meter.BusyPercent for the disk of the log.
+func (l *Store) BusyPercent() uint32 { return l.stalls.BusyPercent() }
+
 // checkNextIndex reports whether an entry with that index would replace an existing one. It refuses
 // a gap, the replacing of a committed entry, and every entry once the log is broken.
 func (l *Store) checkNextIndex(index uint64) (replaces bool, err error) {

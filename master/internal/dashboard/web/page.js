@@ -4,7 +4,8 @@ import { showCharts } from "./charts.js";
 import { hasShards, showHeadline, showHealth } from "./health.js";
 import { showMachines } from "./machines.js";
 import {
-  $, age, badge, bar, byteRate, bytes, clock, compareNames, dotted, el, number, prose, rate, replicas, restartBadge, show, time, version,
+  $, age, badge, bar, byteRate, bytes, clock, compareNames, dotted, duration, el, number, prose, rate, replicas, restartBadge, show, time,
+  version,
 } from "./text.js";
 
 const fact = (name, value, ...below) => el("div.card", el("dt", name), el("dd.value", value), el("dd.soft", ...below));
@@ -53,12 +54,17 @@ const traffic = (perSecond, unit, total) =>
 
 const volumeOf = part => part.volume && `volume ${part.volume}`;
 
+function rivalry(m) {
+  const wait = duration(m.traffic.lease_wait_seconds_per_second * 1e9), rivals = m.rivals.map(r => r.place).join(", ");
+  return el("div.warn", `programs wait ${wait} a second for leases; this mount competes with ${rivals}`);
+}
+
 function mount(m) {
   const state = { live: "", late: "silent", lost: "not connected" }[m.state] ?? m.state, t = m.traffic;
   return el("tr",
     el("td", el("div", el("b", m.host), " ", state && badge("warn", state), restartBadge(m)), el("div.soft", dotted(m.mount, volumeOf(m), version(m))),
       m.oldest_unsettled_s >= 1 && el("div.warn", `changes have waited for the masters for ${Math.floor(m.oldest_unsettled_s)}s`),
-      m.takeover && takeover(m.takeover)),
+      m.rivals && rivalry(m), m.takeover && takeover(m.takeover)),
     ...(t ? [traffic(t.read_bytes_per_second, byteRate, t.read_bytes), traffic(t.written_bytes_per_second, byteRate, t.written_bytes),
       traffic(t.operations_per_second, rate)] : [1, 2, 3].map(() => el("td.soft", "not known"))));
 }
