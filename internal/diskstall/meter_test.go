@@ -81,3 +81,23 @@ func TestStoppedProcess(t *testing.T) {
 		}
 	})
 }
+
+func TestBusyPercent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &Meter{Device: feignDevice("8 16", 100, 0)}
+		for range 300 {
+			first, second := m.BeginWrite(), m.BeginWrite()
+			time.Sleep(80 * time.Millisecond)
+			first()
+			second()
+			time.Sleep(20 * time.Millisecond)
+		}
+		if got := m.BusyPercent(); got != 80 {
+			t.Errorf("the disk is %d %% busy", got)
+		}
+		time.Sleep(time.Minute)
+		if got := m.BusyPercent(); got != 0 {
+			t.Errorf("an idle disk is %d %% busy", got)
+		}
+	})
+}

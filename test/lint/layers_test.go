@@ -38,14 +38,14 @@ var layers = []struct {
 	{folders: []string{"fs", "chunkserver", "master"}, sealed: true},
 	{folders: []string{"internal/offsite"}},
 	{folders: []string{"pkg/client", "pkg/lane", "internal/reach", "pkg/plainhttp"}},
-	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki"}},
+	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki", "internal/top"}},
 	{folders: []string{"pkg/keys", "internal/synclog", "internal/status", "internal/keydir", "pkg/rundir"}},
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "pkg/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance", "internal/clustersetting", "internal/election", "internal/when",
 		"pkg/slots", "pkg/version", "internal/diskstall", "pkg/ownaddr"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "pkg/lookup", "internal/filecmp", "pkg/wait", "pkg/units",
-		"internal/retention", "internal/undoplan", "internal/top", "pkg/platform",
+		"internal/retention", "internal/undoplan", "pkg/platform",
 		"pkg/mountpoint"}, sealed: true},
 }
 

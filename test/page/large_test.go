@@ -14,13 +14,15 @@ import (
 )
 
 // describeLargeCluster returns now.json for 300 machines in the middle of an upgrade. The last one
-// is down. The mount has no traffic, as with a leader of 0.3.
+// is down. The first mount has no traffic, as with a leader of 0.3.
 func describeLargeCluster(now time.Time) map[string]any {
 	s := status.New()
 	s.Health, s.Chunks.Wanted = status.Degraded, 3
 	s.Reasons = []status.Reason{{Health: s.Health, What: "machine node-300 is down", Remedy: "start the machine"}}
 	s.Masters = []status.Master{{ID: "master-1", Leader: true, Alive: true}}
-	s.Mounts = []status.Mount{{Host: strings.Repeat("h", 64), MountPoint: strings.Repeat("/long", 40), State: "live"}}
+	s.Mounts = []status.Mount{{Host: strings.Repeat("h", 64), MountPoint: strings.Repeat("/long", 40), State: "live"},
+		{Host: "slow", MountPoint: "/mnt", State: "live", Traffic: &status.Traffic{LeaseWait: 0.4},
+			Rivals: []status.Rival{{Place: "<i>finder:/mnt"}}}}
 	s.Backups.Automatic = &status.Backup{Time: now.Add(-3 * time.Hour)}
 	s.Backups.Manual = &status.Backup{Time: now.Add(-72 * time.Hour)}
 	s.Upgrade = &status.Upgrade{Version: "0.5", Restarts: []status.Restart{
@@ -33,7 +35,7 @@ func describeLargeCluster(now time.Time) map[string]any {
 		machines = append(machines, map[string]any{"name": fmt.Sprint("node-", n), "down": n == 300, "servers": []any{id}})
 	}
 	none := []any{}
-	return map[string]any{"master": "master-1", "time": now, "status": s, "machines": machines, "mounts": 1,
+	return map[string]any{"master": "master-1", "time": now, "status": s, "machines": machines, "mounts": 2,
 		"projects": 0, "key_count": 0, "events": none, "snapshots": none, "schedule": none, "keys": none, "settings": none}
 }
 
@@ -58,6 +60,7 @@ func TestLargeCluster(t *testing.T) {
 	b.shows("#upgrade", "node-200 (chunkserver-200): systemctl restart lcfs-chunkserver")
 	b.shows("#facts", "3h ago\nautomatic · manual: 3d ago")
 	b.shows("#mounts", "not known")
+	b.shows("#mounts .warn", "programs wait 400 ms a second for leases; this mount competes with <i>finder:/mnt")
 	b.shows("figure .legend", "read 6 MiB/s")
 	b.shows("figure:nth-child(3) .plot", "10 µs\n100 µs\n1 ms\n10 ms")
 

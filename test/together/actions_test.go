@@ -37,6 +37,7 @@ var actions = []action{
 	{"change a prefetched tree", 3, false, inAnyVolume((*rig).changePrefetchedTree)},
 	{"share a directory and a log", 3, false, inAnyVolume((*rig).shareDirectory)},
 	{"hand bytes off by a lock and a rename", 2, false, inAnyVolume((*rig).handOffBytes)},
+	{"find the holder of a lock", 2, false, inAnyVolume((*rig).findLockHolder)},
 	{"share a database in WAL mode", 1, true, inAnyVolume((*rig).shareWALDatabase)},
 
 	{"store an archive", 2, false, inAnyVolume((*rig).storeArchive)},

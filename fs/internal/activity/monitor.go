@@ -72,7 +72,7 @@ func (m *Monitor) beginSample(waiting []Call) {
 	m.number++
 	m.current, m.isWanted = newSample(m.number), false
 	for _, c := range waiting {
-		m.current.counted[c.Clock] = c.Clock.Read()
+		c.Clock.Take() // the time before the sample
 	}
 	m.isSampling.Store(true)
 	time.AfterFunc(sampleLength, m.endSample)

@@ -20,7 +20,6 @@ type Sample struct {
 	done         chan struct{}
 
 	threads  map[threadKey]*row
-	counted  map[*waits.Clock]waits.Times // for the calls that wait at either end of the sample
 	dirs     map[dirKey]*counts
 	programs []*row // replaces threads at the end
 }
@@ -52,7 +51,7 @@ func (c *counts) add(o *counts) {
 
 func newSample(number uint64) *Sample {
 	return &Sample{number: number, began: time.Now(), done: make(chan struct{}), threads: map[threadKey]*row{},
-		counted: map[*waits.Clock]waits.Times{}, dirs: map[dirKey]*counts{}}
+		dirs: map[dirKey]*counts{}}
 }
 
 // addThread returns the row of a new thread. Threads without a pid share one for each user.
@@ -73,11 +72,7 @@ func (s *Sample) addThread(key threadKey, p caller.Process) *row {
 func (s *Sample) addCall(thread *row, c Call, ended int64) {
 	more := counts{calls: ended, read: int64(c.Read), written: int64(c.Written)}
 	if c.Clock != nil {
-		spent := c.Clock.Read()
-		more.waits = spent.Since(s.counted[c.Clock])
-		if ended == 0 {
-			s.counted[c.Clock] = spent
-		}
+		more.waits = c.Clock.Take()
 	}
 	thread.add(&more)
 	key := dirKey{c.Dir, thread.UID}
@@ -113,7 +108,7 @@ func (s *Sample) groupByProgram() {
 		group.PID = max(group.PID, thread.PID)
 		group.add(&thread.counts)
 	}
-	s.programs, s.threads, s.counted = slices.Collect(maps.Values(groups)), nil, nil
+	s.programs, s.threads = slices.Collect(maps.Values(groups)), nil
 }
 
 // Report returns the busiest programs and directories of one user, or of all users for root. The

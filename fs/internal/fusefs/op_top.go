@@ -93,7 +93,7 @@ func (fs *filesystem) noteActivity(r *request, hasWaited bool, status fuse.Statu
 	if hasWaited {
 		r.conn.tally.AddLeaseWait(r.clock.Read()[waits.Lease])
 	}
-	if !fs.monitor.IsSampling() || !r.sampled.Load() {
+	if !fs.monitor.IsSampling() || !r.sampled.Swap(false) {
 		return
 	}
 	c := fs.describeCall(r.call)

@@ -41,6 +41,16 @@ func (t Times) Sum() (sum time.Duration) {
 // MainCause returns the cause of the longest wait, or Masters if there is none.
 func (t Times) MainCause() Cause { return Cause(slices.Index(t[:], slices.Max(t[:]))) }
 
+// since returns the increase since an earlier reading of the same clock. A later finding may have
+// moved a wait to another cause, so no cause gets more than the increase of the sum.
+func (t Times) since(earlier Times) (more Times) {
+	limit := max(0, t.Sum()-earlier.Sum())
+	for cause := range t {
+		more[cause] = min(max(0, t[cause]-earlier[cause]), limit)
+	}
+	return more
+}
+
 // Clock measures the waits of one call. The zero value has not started. A nil Clock ignores
 // NoteRival.
 type Clock struct {
@@ -49,6 +59,7 @@ type Clock struct {
 	hasRival bool
 	since    time.Time // up to which spent counts; zero: the clock has not started
 	spent    Times
+	taken    Times // see Take
 	uploads  *Uploads
 	uploaded Times // their total at since, if the cause is Upload
 }
@@ -74,6 +85,20 @@ func (c *Clock) Start(uploads *Uploads) {
 func (c *Clock) Read() Times {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.sumWaits()
+}
+
+// Take returns the waits since its last call.
+func (c *Clock) Take() Times {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := c.taken
+	c.taken = c.sumWaits()
+	return c.taken.since(before)
+}
+
+// sumWaits is called with mu held.
+func (c *Clock) sumWaits() Times {
 	spent := c.addPresentWait(time.Now())
 	if c.hasRival {
 		spent[Masters], spent[Lease] = 0, spent[Lease]+spent[Masters]
@@ -97,20 +122,10 @@ func (c *Clock) addPresentWait(now time.Time) Times {
 		return spent
 	}
 	if cause == Upload {
-		cause = c.uploads.total().Since(c.uploaded).MainCause()
+		cause = c.uploads.total().since(c.uploaded).MainCause()
 	}
 	spent[cause] += now.Sub(c.since)
 	return spent
-}
-
-// Since returns the increase since an earlier reading of the same clock. A later finding may have
-// moved a wait to another cause, so no cause gets more than the increase of the sum.
-func (t Times) Since(earlier Times) (more Times) {
-	limit := max(0, t.Sum()-earlier.Sum())
-	for cause := range t {
-		more[cause] = min(max(0, t[cause]-earlier[cause]), limit)
-	}
-	return more
 }
 
 // setCause is called with mu held.

@@ -1,6 +1,7 @@
 package sessions
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -144,4 +145,27 @@ func TestBurstOfReadRecalls(t *testing.T) {
 	}
 	_, recalled := c.table.Leases(sid("a"))
 	c.expect(recalled == 2*several, "all read leases are recalled, and no write lease")
+}
+
+func TestConflictsAreReported(t *testing.T) {
+	c := newContest(t)
+	var noted []Conflict
+	c.table.NoteRecall = func(k Conflict) { noted = append(noted, k) }
+	first := c.commit("a", 1, 5)
+	c.apply(first)
+	began, want := c.now, []Conflict{{Dir: 1, Asker: sid("b"), Holder: sid("a")}}
+	turn := c.queue("b", true, time.Second, 5)
+	c.now = c.now.Add(time.Second)
+	c.table.RetryTurn(turn)
+	c.advance()
+	c.expect(slices.Equal(noted, want), "a recall is noted once")
+	c.expect(slices.Equal(c.table.ListConflictsSince(began), want), "an awaited lease is listed")
+	c.expect(len(c.table.ListConflictsSince(began.Add(-1))) == 0, "a later turn is not listed")
+	c.returnLeases("a")
+	c.expect(len(c.table.ListConflictsSince(c.now)) == 0, "a returned lease is not listed")
+	c.expect(!first.IsContested() && !turn.access.IsContested(), "one recall is no contest")
+	c.end(turn)
+	back := c.queue("a", true, time.Second, 5)
+	c.returnLeases("b")
+	c.expect(back.access.IsContested(), "the second recall is one")
 }

@@ -42,19 +42,19 @@ block of 32 KiB takes SLOT bytes.`,
 	return cmd
 }
 
-// fileReport is the JSON of 'lcfs info'. Either part may be missing.
+// fileReport is the JSON of 'lcfs info'. Info is nil for a user who has not mounted.
 type fileReport struct {
 	*fs.Info
 	*top.FileLocks
 }
 
 func runInfo(ctx context.Context, w io.Writer, path string, asJSON bool) error {
-	locks := findLocks(path)
-	if !asJSON { // first, because the rest may wait for the servers
+	locks, isAnswered := findLocks(path)
+	if isAnswered && !asJSON { // first, because the rest may wait for the servers
 		printLocks(w, locks)
 	}
 	p, q, err := target.FindFile(ctx, path)
-	if err != nil && locks != nil && asJSON {
+	if err != nil && isAnswered && asJSON {
 		return errors.Join(err, cli.PrintJSON(w, fileReport{nil, locks}))
 	} else if err != nil {
 		return err
@@ -65,6 +65,9 @@ func runInfo(ctx context.Context, w io.Writer, path string, asJSON bool) error {
 	}
 	if asJSON {
 		return cli.PrintJSON(w, fileReport{&info, locks})
+	}
+	if !isAnswered {
+		printLocks(w, locks)
 	}
 	var s fs.Safety
 	if p.IsCopy {

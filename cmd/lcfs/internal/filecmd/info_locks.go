@@ -14,29 +14,25 @@ import (
 	"lcfs/internal/top"
 )
 
-// findLocks returns the locks on a file, or nil if the path leads to no file in a mount that this
-// user can ask.
-func findLocks(path string) *top.FileLocks {
+// findLocks returns the locks on a file. If the mount does not tell them, isAnswered is false, and
+// the result has only the reason.
+func findLocks(path string) (all *top.FileLocks, isAnswered bool) {
 	mount, below, err := daemon.MountOf(path)
-	if err != nil {
-		return nil
+	if err == nil {
+		all, err = fs.ListLocks(filepath.Join(mount, below))
 	}
-	locks, err := fs.ListLocks(filepath.Join(mount, below))
-	if errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP) {
-		return &top.FileLocks{Locks: []top.FileLock{}, Problem: "the mount runs a release that does not list locks"}
+	switch {
+	case errors.Is(err, unix.ENODATA), errors.Is(err, unix.ENOTSUP):
+		all = &top.FileLocks{Problem: "the mount runs a release that does not list locks"}
+	case err != nil:
+		all = &top.FileLocks{Problem: cli.OneLine(cli.InnermostError(err))}
 	}
-	if err != nil {
-		return nil
-	}
-	locks.Locks = append([]top.FileLock{}, locks.Locks...) // not null in JSON
-	return locks
+	all.Locks = append([]top.FileLock{}, all.Locks...) // not null in JSON
+	return all, err == nil
 }
 
-// printLocks prints a line for each lock and each waiting request. all may be nil.
+// printLocks prints a line for each lock and each waiting request.
 func printLocks(w io.Writer, all *top.FileLocks) {
-	if all == nil {
-		return
-	}
 	for _, l := range all.Locks {
 		fmt.Fprintln(w, describeLock(l))
 	}

@@ -33,3 +33,27 @@ busy mount a:/m in the first volume: 2 MiB/s written
 busy mount b:/m in volume ci: 20 operations/s
 `)
 }
+
+func TestStatusNamesCausesOfWaits(t *testing.T) {
+	slowed := func(host string, wait float64) status.Mount {
+		return status.Mount{Host: host, MountPoint: "/m", Traffic: &status.Traffic{LeaseWait: wait},
+			Rivals: []status.Rival{{Place: "x:/\x1b", Recalls: 2}, {Place: "y:/m", Recalls: 0.1}}}
+	}
+	var s statusReport
+	s.Mounts = []status.Mount{{Host: "old"}, slowed("a", 0.1), slowed("b", 1.5)}
+	s.Masters = []status.Master{{ID: "m1", BusyDisk: status.NewBusyDisk("", 60)}, {ID: "m2"}}
+	s.Chunkservers = []status.Chunkserver{{ID: "c1", BusyDisk: status.NewBusyDisk("/idle", 49)},
+		{ID: "c2", BusyDisk: status.NewBusyDisk("/slow", 4000)}}
+	var b strings.Builder
+	s.printSlowedMounts(&b)
+	s.printBusyDisks(&b)
+	const want = `slowed mount b:/m: programs wait 1500 ms/s for leases; it competes with x:/\x1b (2.0 recalls/s), y:/m (0.1 recalls/s)
+slowed mount a:/m: programs wait 100 ms/s for leases; it competes with x:/\x1b (2.0 recalls/s), y:/m (0.1 recalls/s)
+'lcfs top' on these machines names the programs and directories
+busy disk /slow of chunkserver c2: writes wait for it 100 % of the time
+busy disk of master m1: writes wait for it 60 % of the time
+`
+	if b.String() != want {
+		t.Errorf("got\n%swant\n%s", &b, want)
+	}
+}
