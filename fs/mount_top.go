@@ -41,6 +41,7 @@ func (p reporter) DirOf(ino lcfs.Ino) lcfs.Ino { return p.v.db.CachedHome(ino) }
 
 func (p reporter) CompleteReport(ctx context.Context, r *top.Report, viewer fusefs.Viewer) {
 	recalls := p.askLeader(ctx, &r.Leader)
+	r.IsLocal = p.v.cfg.SyncLog != nil
 	r.Rivals = describeRivals(recalls.GetRivals())
 	const mostDirs = 4 * top.MaxDirs // the viewer may not see all of them
 	for _, d := range recalls.GetDirs()[:min(len(recalls.GetDirs()), mostDirs)] {
@@ -77,7 +78,8 @@ func (p reporter) askLeader(ctx context.Context, leader *top.Leader) *wire.Recal
 
 func describeRivals(rivals []*wire.Rival) (all []status.Rival) {
 	for _, r := range rivals[:min(len(rivals), top.MaxRivals)] {
-		all = append(all, status.Rival{Place: top.Shorten(r.Place, top.MaxPlace), Recalls: r.PerSecond})
+		all = append(all, status.Rival{Place: top.Shorten(r.Place, top.MaxPlace), Recalls: r.PerSecond,
+			IsLate: r.Late})
 	}
 	return all
 }

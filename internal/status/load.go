@@ -112,6 +112,8 @@ const NotableWait = 0.05
 type Rival struct {
 	Place   string  `json:"place"`              // HOST:PATH
 	Recalls float64 `json:"recalls_per_second"` // that it causes or suffers
+	// IsLate says that the mount has not returned a lease for seconds.
+	IsLate bool `json:"late,omitempty"`
 }
 
 // SlowedMounts returns at most n mounts with rivals, the one that waits longest first.

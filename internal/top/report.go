@@ -41,6 +41,7 @@ type Report struct {
 	Seconds float64   `json:"seconds"`
 	// AllUsers is false if the report covers only the programs of the user who has asked.
 	AllUsers bool   `json:"all_users"`
+	IsLocal  bool   `json:"local,omitempty"` // the servers run in the mount's process
 	Leader   Leader `json:"leader"`
 
 	Total     Load           `json:"total"` // also of the programs without a row

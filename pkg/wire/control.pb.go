@@ -7100,8 +7100,9 @@ func (x *ContestedDir) GetOwn() bool {
 // Rival is a mount, with the recalls that it has caused or suffered.
 type Rival struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Place         string                 `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"`
+	Place         string                 `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"` // HOST:PATH
 	PerSecond     float64                `protobuf:"fixed64,2,opt,name=per_second,json=perSecond,proto3" json:"per_second,omitempty"`
+	Late          bool                   `protobuf:"varint,3,opt,name=late,proto3" json:"late,omitempty"` // a request has awaited one of its leases for seconds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7148,6 +7149,13 @@ func (x *Rival) GetPerSecond() float64 {
 		return x.PerSecond
 	}
 	return 0
+}
+
+func (x *Rival) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
 }
 
 // ListLocks asks for the locks on a file, of both kinds, and for the requests that wait. It recalls no lease.
@@ -16697,11 +16705,12 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"per_second\x18\x02 \x01(\x01R\tperSecond\x12&\n" +
 	"\x06mounts\x18\x03 \x03(\v2\x0e.lcfs.v1.RivalR\x06mounts\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\rR\x05count\x12\x10\n" +
-	"\x03own\x18\x05 \x01(\bR\x03own\"<\n" +
+	"\x03own\x18\x05 \x01(\bR\x03own\"P\n" +
 	"\x05Rival\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\tR\x05place\x12\x1d\n" +
 	"\n" +
-	"per_second\x18\x02 \x01(\x01R\tperSecond\"\x1d\n" +
+	"per_second\x18\x02 \x01(\x01R\tperSecond\x12\x12\n" +
+	"\x04late\x18\x03 \x01(\bR\x04late\"\x1d\n" +
 	"\tListLocks\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\"h\n" +
 	"\tFileLocks\x12)\n" +

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -48,13 +49,25 @@ func TestRivalIsNamed(t *testing.T) {
 	}
 }
 
+// TestRivalOfSlowWriter has a job with too few changes for a write lease. Its waits are commits.
+func TestRivalOfSlowWriter(t *testing.T) {
+	r := newRig(t, cluster.Config{})
+	r.shell(ann, r.a, "mkdir out")
+	r.start(ann, r.a+"/out", `while :; do dd if=/dev/zero of=new count=1 status=none; mv new $$; sleep 0.05; done`)
+	r.start(bob, r.b+"/out", `while :; do ls -l > /dev/null 2>&1 || :; sleep 0.02; done`)
+	r.awaitReport(0, r.a, "the commits to count for the lease", func(report top.Report) bool {
+		isCommitting := func(p top.Program) bool { return p.Name == "dd" && p.Waits[top.Lease] > 4*p.Waits[top.Masters] }
+		return slices.ContainsFunc(report.Programs, isCommitting)
+	})
+}
+
 // TestFrozenLeaseHolder has a call whose answer comes only after the sample.
 func TestFrozenLeaseHolder(t *testing.T) {
 	r := newRig(t, cluster.Config{})
 	r.shell(ann, r.b, "mkdir held; cd held; touch 1 2 3; sync 3")
 	r.freeze("mount-2")
 	r.start(ann, r.a, "exec stat held/1")
-	r.awaitCause("stat", top.Lease, r.placeOf(r.b))
+	r.awaitCause("stat", top.Lease, r.placeOf(r.b)+" does not return its lease")
 }
 
 func TestWaitForLock(t *testing.T) {
@@ -114,6 +127,6 @@ func TestBusyDiskIsNamed(t *testing.T) {
 	r.start(ann, r.a, "while :; do dd if=/dev/urandom of=film bs=1M count=1 conv=fsync status=none; done")
 	t.Cleanup(func() { _ = exec.Command("fsfreeze", "-u", image).Run() }) // the disk may be thawed
 	r.start(0, "/", "while :; do fsfreeze -f "+image+"; sleep 0.7; fsfreeze -u "+image+"; sleep 0.02; done")
-	r.awaitCause("dd", top.Chunkservers, "'lcfs status' names a busy disk")
+	r.awaitCause("dd", top.Chunkservers, "look for a busy disk")
 	r.awaitOutput(func() *exec.Cmd { return r.Command("status") }, "busy disk "+disk+" of chunkserver chunkserver-1")
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -106,6 +107,17 @@ func (r *rig) listSessions() (ids []string) {
 		ids = append(ids, m.ID)
 	}
 	return ids
+}
+
+func TestFrozenMount(t *testing.T) {
+	r := newRig(t, cluster.Config{})
+	r.freeze("mount-1")
+	cmd := exec.Command("timeout", "-s", "KILL", "60", r.program, "top", "--once", filepath.Base(r.a))
+	cmd.Dir = filepath.Dir(r.a)
+	out, _ := cmd.CombinedOutput()
+	if !strings.Contains(string(out), "the mount's process does not answer") {
+		t.Errorf("top prints %q", out)
+	}
 }
 
 func TestBesideLastRelease(t *testing.T) {

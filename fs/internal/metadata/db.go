@@ -206,6 +206,7 @@ func (v *DB) StartChangeAfter(ctx context.Context, previous <-chan struct{}, fn 
 	}
 	answered := func(err error) {
 		if lcfs.KindOf(err) != lcfs.Conflict {
+			tx.b.noteRivalOf(ctx)
 			done(err)
 			return
 		}
@@ -352,8 +353,8 @@ func (v *DB) commitAlone(ctx context.Context, tx *Tx) error {
 	began := time.Now()
 	err := v.journal.sendAlone(ctx, tx.b)
 	v.series.noteWait(began)
-	if err == nil && tx.b.contested && !tx.alone { // a write lease would have saved the wait
-		waits.ClockOf(ctx).NoteRival()
+	if err == nil {
+		tx.b.noteRivalOf(ctx)
 	}
 	if err == nil && ctx.Value(upkeepKey{}) == nil {
 		tx.noteChange()
@@ -362,6 +363,13 @@ func (v *DB) commitAlone(ctx context.Context, tx *Tx) error {
 		v.closeHandle(tx.held)
 	}
 	return err
+}
+
+// noteRivalOf blames other mounts for the wait for an answered batch, if they kept its lease away.
+func (b *batch) noteRivalOf(ctx context.Context) {
+	if b.contested {
+		waits.ClockOf(ctx).NoteRival()
+	}
 }
 
 // waitUntilRunnable waits while leases cannot be trusted or too many changes are in flight. It

@@ -16,6 +16,7 @@ import (
 const (
 	recallWindow = 10 * time.Second // in which recalls count
 	maxRecalls   = 4096             // in the log; at a higher rate, the window shrinks
+	lateAfter    = 2 * time.Second  // no hold lasts so long
 	listedDirs   = 32
 	listedRivals = 4
 )
@@ -23,7 +24,8 @@ const (
 // recall is one lease that a request has recalled.
 type recall struct {
 	sessions.Conflict
-	at time.Time
+	at     time.Time
+	isLate bool // never in the log
 	// HOST:PATH, so that successive sessions there count as one mount; "" without a stream
 	askerPlace, holderPlace string
 }
@@ -72,23 +74,26 @@ func (all *Mounts) noteRecall(c sessions.Conflict) {
 
 // rivalry sums the recent recalls of a volume. Each one counts for both of its mounts.
 type rivalry struct {
-	window  time.Duration
-	inDir   map[lcfs.Ino]recallCounts
-	against map[string]recallCounts // for each mount: its recalls with each other one
+	window   time.Duration
+	inDir    map[lcfs.Ino]recallCounts
+	against  map[string]recallCounts // for each mount: its recalls with each other one
+	late     map[string]bool         // the mounts that are late in returning a lease
+	lateDirs map[lcfs.Ino]bool
 }
 
 type recallCounts map[string]int
 
-// sumRecalls sums the recalls in the window, and the older ones whose leases have not come back.
+// sumRecalls sums the recalls in the window. A lease that is late counts once more.
 func (all *Mounts) sumRecalls() *rivalry {
 	now := time.Now()
 	all.mu.Lock()
 	recalls, window := all.recent.listRecent(now)
-	for _, c := range all.table.ListConflictsSince(now.Add(-window)) {
-		recalls = append(recalls, recall{Conflict: c})
+	for _, c := range all.table.ListConflictsSince(now.Add(-lateAfter)) {
+		recalls = append(recalls, recall{Conflict: c, isLate: true})
 	}
 	all.mu.Unlock()
-	sum := &rivalry{window: window, inDir: map[lcfs.Ino]recallCounts{}, against: map[string]recallCounts{}}
+	sum := &rivalry{window: window, inDir: map[lcfs.Ino]recallCounts{}, against: map[string]recallCounts{},
+		late: map[string]bool{}, lateDirs: map[lcfs.Ino]bool{}}
 	for _, r := range recalls {
 		if r.askerPlace == "" {
 			r.askerPlace = all.findPlace(r.Asker)
@@ -98,6 +103,9 @@ func (all *Mounts) sumRecalls() *rivalry {
 		}
 		if r.askerPlace == "" || r.holderPlace == "" {
 			continue // the session has ended
+		}
+		if r.isLate {
+			sum.late[r.holderPlace], sum.lateDirs[r.Dir] = true, true
 		}
 		countRecall(sum.against, r.askerPlace, r.holderPlace)
 		countRecall(sum.against, r.holderPlace, r.askerPlace)
@@ -135,7 +143,8 @@ func (sum *rivalry) rank(counts recallCounts) (first []status.Rival) {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))
 	})
 	for _, at := range mounts[:min(len(mounts), listedRivals)] {
-		first = append(first, status.Rival{Place: at, Recalls: float64(counts[at]) / sum.window.Seconds()})
+		first = append(first, status.Rival{Place: at, Recalls: float64(counts[at]) / sum.window.Seconds(),
+			IsLate: sum.late[at]})
 	}
 	return first
 }
@@ -146,12 +155,16 @@ func (t *mountStream) listRecalls() *wire.Recalls {
 	var own, others []*wire.ContestedDir
 	for ino, counts := range sum.inDir {
 		dir := &wire.ContestedDir{Ino: uint64(ino), Count: uint32(len(counts)), Own: counts[t.place] > 0}
+		twice := 0
 		for _, n := range counts {
-			dir.PerSecond += float64(n) / 2 / sum.window.Seconds()
+			twice += n
 		}
-		if dir.Own {
+		dir.PerSecond = float64(twice/2) / sum.window.Seconds()
+		switch {
+		case twice/2 == 1 && !sum.lateDirs[ino]: // the directory has merely changed hands
+		case dir.Own:
 			own = append(own, dir)
-		} else {
+		default:
 			others = append(others, dir)
 		}
 	}
@@ -172,7 +185,7 @@ func (t *mountStream) listRecalls() *wire.Recalls {
 
 func rivalsToWire(rivals []status.Rival) (out []*wire.Rival) {
 	for _, r := range rivals {
-		out = append(out, &wire.Rival{Place: r.Place, PerSecond: r.Recalls})
+		out = append(out, &wire.Rival{Place: r.Place, PerSecond: r.Recalls, Late: r.IsLate})
 	}
 	return out
 }

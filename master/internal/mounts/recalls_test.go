@@ -31,6 +31,7 @@ func TestRecallsAreSummed(t *testing.T) {
 		time.Sleep(recallWindow)
 		recall(100, 8, b, c)
 		recall(10, 9, b, a)
+		recall(1, 10, b, c)
 		recall(10, lcfs.WholeVolume, b, a)
 		if got := describeRecalls(a.listRecalls()); got != "9 1 b:/m; 8 10 b:/m c:/m; rival b:/m 2" {
 			t.Errorf("a gets %s", got)
@@ -40,7 +41,7 @@ func TestRecallsAreSummed(t *testing.T) {
 		}
 		for dir := range lcfs.Ino(3 * maxRecalls) {
 			time.Sleep(time.Second / maxRecalls)
-			recall(1, 100+dir, b, a)
+			recall(1, 100+dir/2, b, a)
 		}
 		got := a.listRecalls()
 		if len(got.Dirs) != listedDirs || math.Abs(got.Rivals[0].PerSecond-maxRecalls) > 2 {

@@ -94,20 +94,22 @@ type Conflict struct {
 	Asker, Holder lcfs.SessionID
 }
 
-// ListConflictsSince returns a Conflict for each lease that a turn has awaited since a time, or
-// longer.
+// ListConflictsSince returns a Conflict for each lease that a turn awaits, and that was recalled at
+// a time or earlier.
 func (t *Table) ListConflictsSince(since time.Time) (all []Conflict) {
 	for ino, queue := range t.queues.of {
-		i := slices.IndexFunc(queue, func(u *Turn) bool { return !u.isFree && !u.queued.After(since) })
+		i := slices.IndexFunc(queue, func(u *Turn) bool { return !u.isFree })
 		if i < 0 {
 			continue
 		}
 		ino = t.leasesCovering([]lcfs.Ino{ino})[0]
-		if d := t.dirs[ino]; d != nil {
-			for _, h := range d.holders {
-				if asker := queue[i].session.sid; h.recalled && h.sid != asker {
-					all = append(all, Conflict{Dir: ino, Asker: asker, Holder: h.sid})
-				}
+		d, asker := t.dirs[ino], queue[i].session.sid
+		if d == nil {
+			continue
+		}
+		for _, h := range d.holders {
+			if h.recalled && h.sid != asker && !t.sessions[h.sid].recalled[ino].After(since) {
+				all = append(all, Conflict{Dir: ino, Asker: asker, Holder: h.sid})
 			}
 		}
 	}

@@ -160,7 +160,7 @@ func TestConflictsAreReported(t *testing.T) {
 	c.advance()
 	c.expect(slices.Equal(noted, want), "a recall is noted once")
 	c.expect(slices.Equal(c.table.ListConflictsSince(began), want), "an awaited lease is listed")
-	c.expect(len(c.table.ListConflictsSince(began.Add(-1))) == 0, "a later turn is not listed")
+	c.expect(len(c.table.ListConflictsSince(began.Add(-1))) == 0, "a later recall is not listed")
 	c.returnLeases("a")
 	c.expect(len(c.table.ListConflictsSince(c.now)) == 0, "a returned lease is not listed")
 	c.expect(!first.IsContested() && !turn.access.IsContested(), "one recall is no contest")

@@ -70,10 +70,11 @@ func explainMisreadArgument(f *cli.Failure, cmd *cobra.Command, line []string) {
 	if len(args) != 1 || strings.ContainsAny(args[0], "/=") || !strings.Contains(f.What+f.Why, args[0]) {
 		return
 	}
-	if _, err := os.Lstat(args[0]); err == nil {
+	advice := suggestForArguments(cmd, line)
+	if advice == "" {
 		return
 	}
-	if advice := suggestForArguments(cmd, line); advice != "" {
+	if _, err := os.Lstat(args[0]); err != nil { // last, because the argument may be a mount that hangs
 		f.Remedy = strings.TrimPrefix(f.Remedy+"; "+advice, "; ")
 	}
 }

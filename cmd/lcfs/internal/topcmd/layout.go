@@ -39,6 +39,9 @@ func layOut(r *top.Report, room size) []string {
 		lines = append(append(lines, ""), t.format(room.width)...)
 	}
 	lines = append(lines, foot...)
+	for i, line := range lines { // a narrow terminal loses the last columns
+		lines[i] = string(takeColumns([]rune(line), room.width))
+	}
 	return lines[:min(len(lines), room.height)]
 }
 

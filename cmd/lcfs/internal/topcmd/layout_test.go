@@ -34,8 +34,8 @@ func TestLayoutFitsTerminal(t *testing.T) {
 			}
 		}
 	}
-	if lines := layOut(r, size{1, 1}); len(lines) != 1 {
-		t.Errorf("a tiny terminal gets %d lines", len(lines))
+	if lines := layOut(r, size{1, 1}); len(lines) != 1 || measure(lines[0]) > 1 {
+		t.Errorf("a tiny terminal gets %q", lines)
 	}
 }
 
@@ -47,12 +47,13 @@ func TestRemedies(t *testing.T) {
 		want   string
 	}{
 		{near, top.Load{}, ""},
-		{far, waitFor(top.Masters, 0.04), ""},
+		{far, waitFor(top.Masters, 0.1), ""},
+		{near, waitFor(top.Lease, 0.04), ""},
 		{top.Leader{}, top.Load{}, "The leader does not answer"},
 		{near, waitFor(top.Masters, 0.5), "although the link is fast"},
 		{far, waitFor(top.Masters, 0.5), "a slow link, 40 ms"},
 		{top.Leader{Answers: true, IsOld: true}, waitFor(top.Masters, 0.5), "upgrade the masters"},
-		{near, waitFor(top.Chunkservers, 0.5), "names a busy disk"},
+		{near, waitFor(top.Chunkservers, 0.5), "look for a busy disk"},
 		{far, waitFor(top.Chunkservers, 0.5), "the link is slow or full"},
 		{near, waitFor(top.Lease, 0.5), "finder:/m competes for leases in /mnt/own"},
 		{near, waitFor(top.Lock, 0.5), "a file in /mnt/own"},

@@ -11,17 +11,24 @@ import (
 	"lcfs/internal/top"
 )
 
-// farTrip is the round trip, in seconds, from which the link rather than a disk slows the masters'
-// answers.
-const farTrip = 0.005
+const (
+	// farTrip is the round trip, in seconds, from which the link rather than a disk slows answers.
+	farTrip = 0.005
+	// usualServerWait is the wait for the servers, in seconds per second, that needs no remedy.
+	usualServerWait = 0.2
+)
 
 // chooseRemedy returns a sentence about the longest wait, or "" if that wait does not matter.
 func chooseRemedy(r *top.Report) string {
 	if !r.Leader.Answers {
 		return "The leader does not answer: run 'lcfs status', and check the link of this machine."
 	}
-	if r.Total.Waits[r.Total.Cause] < status.NotableWait {
+	wait, isForServers := r.Total.Waits[r.Total.Cause], r.Total.Cause == top.Masters || r.Total.Cause == top.Chunkservers
+	switch {
+	case wait < status.NotableWait, isForServers && wait < usualServerWait:
 		return ""
+	case isForServers && r.IsLocal:
+		return "Programs wait for the disk of this local volume: move the volume to a faster disk, or sync less often."
 	}
 	switch r.Total.Cause {
 	case top.Lease:
@@ -42,8 +49,8 @@ func chooseRemedy(r *top.Report) string {
 	if r.Leader.IsOld {
 		return "Programs wait for the masters or for leases: upgrade the masters, as this leader cannot tell which."
 	}
-	return "Programs wait for the masters, although the link is fast: 'lcfs status' names a busy disk; " +
-		"each sync waits for the masters' disks."
+	return "Programs wait for the masters, although the link is fast: look for a busy disk in 'lcfs status'; " +
+		"without one, let the programs sync less often, or give the leader more processor time."
 }
 
 func remedyForLease(r *top.Report) string {
@@ -62,6 +69,10 @@ func remedyForLease(r *top.Report) string {
 	if len(rivals) == 0 {
 		return fmt.Sprintf("Programs wait for the leases of other mounts%s: %s", where, remedy)
 	}
+	if rivals[0].IsLate {
+		return fmt.Sprintf("Programs wait because %s does not return its lease%s: that mount is frozen or cut off, and "+
+			"loses the lease after 10 s, or it has much to send; see 'lcfs status'.", cli.Escape(rivals[0].Place), where)
+	}
 	return fmt.Sprintf("Programs wait because %s competes for leases%s: run 'lcfs top' there to find the program, "+
 		"and %s", cli.Escape(rivals[0].Place), where, remedy)
 }
@@ -72,7 +83,7 @@ func remedyForChunkservers(r *top.Report) string {
 		return text + fmt.Sprintf("the link is slow or full, with %s for a round trip to the leader, so check the "+
 			"network.", formatSeconds(r.Leader.RoundTrip))
 	}
-	return text + "'lcfs status' names a busy disk; without one, check the links to the chunkservers."
+	return text + "look for a busy disk in 'lcfs status'; without one, check the links to the chunkservers."
 }
 
 // findLongestWait returns the directory in which calls wait longest for the main cause, or zero.

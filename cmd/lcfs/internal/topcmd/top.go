@@ -139,7 +139,7 @@ func explainFailure(point string, err error) error {
 		return target.NoAnswerError(point, point)
 	case errors.Is(err, unix.ENODATA), errors.Is(err, unix.ENOTSUP), errors.Is(err, unix.ENOENT):
 		if _, err := target.FindTop(point); err != nil {
-			return err
+			return cli.Fail(what, errors.New("it has been unmounted"), "")
 		}
 		return cli.Fail(what, errors.New("the mount runs a release without this command"),
 			"upgrade it with "+cli.QuoteCommand("lcfs mount --replace", point))
