@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -47,18 +46,6 @@ func TestRivalIsNamed(t *testing.T) {
 			t.Errorf("no metric matches %s", pattern)
 		}
 	}
-}
-
-// TestRivalOfSlowWriter has a job with too few changes for a write lease. Its waits are commits.
-func TestRivalOfSlowWriter(t *testing.T) {
-	r := newRig(t, cluster.Config{})
-	r.shell(ann, r.a, "mkdir out")
-	r.start(ann, r.a+"/out", `while :; do dd if=/dev/zero of=new count=1 status=none; mv new $$; sleep 0.05; done`)
-	r.start(bob, r.b+"/out", `while :; do ls -l > /dev/null 2>&1 || :; sleep 0.02; done`)
-	r.awaitReport(0, r.a, "the commits to count for the lease", func(report top.Report) bool {
-		isCommitting := func(p top.Program) bool { return p.Name == "dd" && p.Waits[top.Lease] > 4*p.Waits[top.Masters] }
-		return slices.ContainsFunc(report.Programs, isCommitting)
-	})
 }
 
 // TestFrozenLeaseHolder has a call whose answer comes only after the sample.

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"lcfs/internal/status"
 	"lcfs/internal/top"
 	"lcfs/test/cluster"
+	"lcfs/test/harness"
 )
 
 func TestUsersSeeTheirOwn(t *testing.T) {
@@ -112,8 +112,9 @@ func (r *rig) listSessions() (ids []string) {
 func TestFrozenMount(t *testing.T) {
 	r := newRig(t, cluster.Config{})
 	r.freeze("mount-1")
-	cmd := exec.Command("timeout", "-s", "KILL", "60", r.program, "top", "--once", filepath.Base(r.a))
-	cmd.Dir = filepath.Dir(r.a)
+	harness.Output(t, exec.Command("ln", "-s", r.a, r.Dir+"/team"))
+	cmd := exec.Command("timeout", "-s", "KILL", "60", r.program, "top", "--once", "team")
+	cmd.Dir = r.Dir
 	out, _ := cmd.CombinedOutput()
 	if !strings.Contains(string(out), "the mount's process does not answer") {
 		t.Errorf("top prints %q", out)

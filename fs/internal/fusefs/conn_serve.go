@@ -88,11 +88,11 @@ func newConn(fd int, cfg Config) (*conn, error) {
 	}
 	limit := cmp.Or(cfg.MemoryLimit, defaultBudget)
 	return &conn{fd: fd, log: cfg.Log, tally: cfg.Tally, holder: cfg.Holder, standby: standby, owners: cfg.Owners,
-		uploads: cfg.Uploads,
-		budget:  newWaitBudget(limit), waitsForServers: cfg.WaitsForServers, mostReaders: int(limit / maxWrite / 2),
+		budget: newWaitBudget(limit), waitsForServers: cfg.WaitsForServers, mostReaders: int(limit / maxWrite / 2),
 		buffers: inBuffers{cfg.Shared, make(chan *inBuffer, spares)}, ended: make(chan struct{}),
 		spare: make(chan *request, spares), waiting: map[uint64]*call{}, lost: make(chan struct{}),
-		top: cmp.Or(cfg.Top, lcfs.RootIno), isLocal: cfg.IsLocal, interruptionOf: caller.InterruptionOf}, nil
+		top: cmp.Or(cfg.Top, lcfs.RootIno), isLocal: cfg.IsLocal, interruptionOf: caller.InterruptionOf,
+		uploads: cfg.Uploads}, nil
 }
 
 // nodeOf returns the kernel's number for an inode. The kernel calls the top of every mount 1, so

@@ -8,8 +8,9 @@
 //
 // A request that waits for another mount's lease looks like any slow request. So the leader marks
 // its answer if the request has waited for other mounts, or uses a directory that they compete for.
-// It also reports a request that has waited for a second. NoteRival then makes all waits of that
-// call for the masters count for the lease. A leader of 0.6 marks nothing.
+// A commit under a write lease gets no mark, as it would be needed anyway. The leader also reports
+// a request that has waited for a second. NoteRival then makes all waits of that call for the
+// masters count for the lease. A leader of 0.6 marks nothing.
 //
 // # Uploads
 //

@@ -42,6 +42,12 @@ func explainArguments(f *cli.Failure, cmd *cobra.Command, line []string) {
 	}
 }
 
+// exists may wait for a mount that hangs, so ask it last.
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
 func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
@@ -70,11 +76,7 @@ func explainMisreadArgument(f *cli.Failure, cmd *cobra.Command, line []string) {
 	if len(args) != 1 || strings.ContainsAny(args[0], "/=") || !strings.Contains(f.What+f.Why, args[0]) {
 		return
 	}
-	advice := suggestForArguments(cmd, line)
-	if advice == "" {
-		return
-	}
-	if _, err := os.Lstat(args[0]); err != nil { // last, because the argument may be a mount that hangs
+	if advice := suggestForArguments(cmd, line); advice != "" && !exists(args[0]) {
 		f.Remedy = strings.TrimPrefix(f.Remedy+"; "+advice, "; ")
 	}
 }

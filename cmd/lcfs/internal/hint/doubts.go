@@ -2,7 +2,6 @@ package hint
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -52,7 +51,7 @@ func doubtBackupFile(cmd *cobra.Command, args []string) string {
 		return ""
 	}
 	advice := suggestForWord(cmd, args[0])
-	if _, err := os.Lstat(args[0]); err == nil || advice == "" {
+	if advice == "" || exists(args[0]) {
 		return ""
 	}
 	return fmt.Sprintf("This writes a backup into a file with the name %q; %s.", args[0], advice)

@@ -50,7 +50,7 @@ func chooseRemedy(r *top.Report) string {
 		return "Programs wait for the masters or for leases: upgrade the masters, as this leader cannot tell which."
 	}
 	return "Programs wait for the masters, although the link is fast: look for a busy disk in 'lcfs status'; " +
-		"without one, let the programs sync less often, or give the leader more processor time."
+		"without one, let the programs sync or replace files less often, or give the leader more processor time."
 }
 
 func remedyForLease(r *top.Report) string {
