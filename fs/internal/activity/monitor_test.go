@@ -54,7 +54,8 @@ func TestSamplesEndByThemselves(t *testing.T) {
 func TestWaitsCountWithinSample(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		self := uint32(os.Getpid())
-		ending, lasting := Call{Thread: self, UID: 7, Dir: 3, Clock: &waits.Clock{}}, Call{UID: 8, Clock: &waits.Clock{}}
+		ending := Call{Thread: self, UID: 7, Dir: 3, Clock: &waits.Clock{}}
+		lasting := Call{UID: 8, Clock: &waits.Clock{}}
 		ending.Clock.Start(nil)
 		lasting.Clock.Start(nil)
 		lasting.Clock.NoteRival()

@@ -18,8 +18,9 @@ func waitFor(cause top.Cause, seconds float64) top.Load {
 func TestLayoutFitsTerminal(t *testing.T) {
 	hostile, load := strings.Repeat("目录\x1b[2J\n\xff/", 30), waitFor(top.Chunkservers, 1.2)
 	at, rivals := top.Location{Path: hostile}, slices.Repeat([]status.Rival{{Place: hostile}}, top.MaxRivals)
+	program := top.Program{Name: hostile, User: hostile, PID: 4194303, Load: load}
 	r := &top.Report{Mount: hostile, Leader: top.Leader{Answers: true}, Total: waitFor(top.Lease, 1), Rivals: rivals,
-		Programs:  slices.Repeat([]top.Program{{Name: hostile, User: hostile, PID: 4194303, Load: load}}, top.MaxPrograms),
+		Programs:  slices.Repeat([]top.Program{program}, top.MaxPrograms),
 		Dirs:      slices.Repeat([]top.Dir{{Location: at, Load: load}}, top.MaxDirs),
 		Contested: slices.Repeat([]top.ContestedDir{{Location: at, Others: rivals, Mounts: 9}}, top.MaxDirs)}
 	r.Remedy = chooseRemedy(r)

@@ -23,7 +23,8 @@ func chooseRemedy(r *top.Report) string {
 	if !r.Leader.Answers {
 		return "The leader does not answer: run 'lcfs status', and check the link of this machine."
 	}
-	wait, isForServers := r.Total.Waits[r.Total.Cause], r.Total.Cause == top.Masters || r.Total.Cause == top.Chunkservers
+	wait := r.Total.Waits[r.Total.Cause]
+	isForServers := r.Total.Cause == top.Masters || r.Total.Cause == top.Chunkservers
 	switch {
 	case wait < status.NotableWait, isForServers && wait < usualServerWait:
 		return ""
