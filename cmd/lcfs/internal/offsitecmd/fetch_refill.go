@@ -277,6 +277,8 @@ func (f *fetcher) retry(ctx context.Context, call func() error) error {
 			return nil
 		case kind == lcfs.NoSpace:
 			return f.explainLackOfRoom(err)
+		case stalled > fetchPatience && errors.Is(err, lcfs.NoSpace): // the leader has kept offering full disks
+			return f.explainLackOfRoom(lcfs.Errorf(whatFetch, lcfs.NoSpace, "the chunkservers are full"))
 		case stalled > fetchPatience:
 			return cli.Fail(whatFetch, err, remedyForRefill)
 		}
