@@ -121,6 +121,17 @@ func TestFrozenMount(t *testing.T) {
 	}
 }
 
+func TestInfoEndsWithSignal(t *testing.T) {
+	r := newRig(t, cluster.Config{})
+	r.freeze("mount-1")
+	cmd := exec.Command("timeout", "-s", "INT", "-k", "15", "3", r.program, "info", r.a+"/file")
+	out, _ := cmd.CombinedOutput()
+	const timedOut = 124 // without a kill
+	if cmd.ProcessState.ExitCode() != timedOut {
+		t.Errorf("info ends with %v, and prints %q", cmd.ProcessState, out)
+	}
+}
+
 func TestBesideLastRelease(t *testing.T) {
 	old := cluster.Release(t, cluster.LastRelease)
 	r := newRig(t, cluster.Config{Programs: map[string]string{"master-1": old, "mount-2": old}})

@@ -49,7 +49,18 @@ type fileReport struct {
 }
 
 func runInfo(ctx context.Context, w io.Writer, path string, asJSON bool) error {
-	locks, isAnswered := findLocks(path)
+	var locks *top.FileLocks
+	var isAnswered bool
+	found := make(chan struct{})
+	go func() { // Ctrl-C does not end a lookup in a mount that waits
+		defer close(found)
+		locks, isAnswered = findLocks(path)
+	}()
+	select {
+	case <-found:
+	case <-ctx.Done():
+		return cli.Fail("look at "+path, ctx.Err(), "")
+	}
 	if isAnswered && !asJSON { // first, because the rest may wait for the servers
 		printLocks(w, locks)
 	}
