@@ -22,6 +22,7 @@ contents:
   - {src: /usr/bin/lcfs, dst: /usr/sbin/umount.fuse.lcfs, type: symlink}
   - {src: /usr/bin/lcfs, dst: /usr/lib/systemd/system-generators/lcfs-fstab-generator, type: symlink}
   - {src: deploy/*.service, dst: /usr/lib/systemd/system/}
+  - {src: deploy/user/lcfs@.service, dst: /usr/lib/systemd/user/lcfs@.service}
   - {src: deploy/*.timer, dst: /usr/lib/systemd/system/}
   - {src: ../lcfs-sleep.service, dst: /usr/lib/systemd/system/sleep.target.wants/lcfs-sleep.service, type: symlink}
   - {src: bin/package/man/, dst: /usr/share/man/man1/}

@@ -11,9 +11,9 @@ import (
 
 // sysOf returns the result of FileInfo.Sys.
 func (r *Root) sysOf(a *Attr) any {
-	cfg := &r.v.cfg
+	uid, gid := r.owners.LocalOwner(a)
 	st := syscall.Stat_t{Ino: uint64(a.Ino), Mode: a.Mode, Rdev: uint64(a.Rdev), Blksize: lcfs.BlockSize,
-		Uid: cfg.MapUsers.Local(a.UID), Gid: cfg.MapGroups.Local(a.GID), Atim: syscall.NsecToTimespec(a.Atime),
+		Uid: uid, Gid: gid, Atim: syscall.NsecToTimespec(a.Atime),
 		Mtim: syscall.NsecToTimespec(a.Mtime), Ctim: syscall.NsecToTimespec(a.Ctime)}
 	st.Size, st.Blocks = ops.ShownSize(a)
 	setLinkCount(&st.Nlink, a.Nlink)

@@ -35,6 +35,9 @@ type Config struct {
 	// MapUsers and MapGroups give stored owners other ids on this machine. They hold for the mount,
 	// Root and CreateProject; Files has the stored ids.
 	MapUsers, MapGroups IDMap
+	// IsPerson takes the place of these maps. Every file appears as that of the process's user. A
+	// new file gets the owner and the group of its directory, and a regular file no set-ID bit.
+	IsPerson bool
 	// OwnerOfDir gives the files that a Root creates the owner, the group and at most the
 	// permissions of their directory. It is for machines whose user has no number in the volume.
 	OwnerOfDir bool
@@ -76,18 +79,24 @@ type (
 	IDPair = ops.IDPair
 )
 
-func (c *Config) ownerMap() ops.Owners { return ops.Owners{Users: c.MapUsers, Groups: c.MapGroups} }
+func (c *Config) ownerMap() ops.Owners {
+	if c.IsPerson {
+		return ops.Owners{Person: new(processUser())}
+	}
+	return ops.Owners{Users: c.MapUsers, Groups: c.MapGroups}
+}
+
+// processUser returns the ids of the user who runs this process. Windows has none, and gets 0: Linux
+// could not remove a file of the user -1.
+func processUser() Caller {
+	return Caller{UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(), 0))}
+}
 
 // volume returns the volume for which this machine has its certificate.
 func (c *Config) volume() lcfs.VolumeNumber { return lcfs.VolumeOfClient(c.Identity.ID) }
 
 // mountingUser returns the stored ids of the user who runs this process.
-func (c *Config) mountingUser() Caller {
-	if os.Getuid() < 0 { // Windows; Linux could not remove a file of the user -1
-		return Caller{}
-	}
-	return c.ownerMap().StoredCaller(Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())})
-}
+func (c *Config) mountingUser() Caller { return c.ownerMap().StoredCaller(processUser()) }
 
 // check refuses a Config that lacks credentials, or has a wrong map.
 func (c *Config) check() error {

@@ -20,6 +20,9 @@ func createHandoverMemory(cfg Config) (*handover.Memory, error) {
 	if len(cfg.MapUsers)+len(cfg.MapGroups) > 0 {
 		shared.Require(handover.OwnersLayout)
 	}
+	if cfg.IsPerson {
+		shared.Require(handover.PersonLayout)
+	}
 	if cfg.NoSnapshots {
 		shared.Require(handover.NoSnapshotsLayout)
 	}

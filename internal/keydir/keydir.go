@@ -19,6 +19,7 @@ const (
 	KeyFile     = "volume.key" // this machine's keys for the volume
 	KeyringFile = "keyring"    // the last keyring that this machine saw
 	UnsentDir   = "unsent"     // changes that mounts have not sent before their end
+	OwnersFile  = "owners"     // how this machine treats the owners of files; see fs.Owners
 	mastersFile = "masters"
 )
 

@@ -84,7 +84,11 @@ func ListSurprises(first, next *Plan) (list []Item) {
 	}
 	for _, i := range next.Items {
 		if !i.Outcome.needsCare() {
-			list = append(list, Item{Outcome: Stays, Path: i.Path, IsDir: i.IsDir, Reason: "it needs a further run"})
+			reason := "it needs a further run"
+			if i.Outcome == GetsPermissions { // a person's mount sets no owner and no set-ID bit
+				reason = "it still lacks its old owner or permissions; run this in a mount of root"
+			}
+			list = append(list, Item{Outcome: Stays, Path: i.Path, IsDir: i.IsDir, Reason: reason})
 		} else if !listed[i.Path] {
 			list = append(list, i)
 		}

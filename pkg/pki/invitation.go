@@ -9,27 +9,41 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-const invitationPrefix = "lcfsinvite1-" // 1 is the version
+// The prefixes of an invitation. The digit is the version.
+const (
+	invitationPrefix = "lcfsinvite1-"
+	personPrefix     = "lcfsinvite2-" // a release that knows no persons must refuse this invitation
+)
 
 // Invitation lets one machine join a cluster and get a key of its volume. Its text is a secret
 // until it is used: do not log an Invitation.
 type Invitation struct {
-	Token  Token    // for a client; the inviter sets the VID, and does not take the masters' word for it
-	Secret [16]byte // known to the inviter and the guest, and never to the masters
+	// Token is for a client. The inviter sets the VID, and does not take the masters' word for it.
+	Token       Token
+	Secret      [16]byte // known to the inviter and the guest, and never to the masters
+	IsForPerson bool     // the guest's mounts show all files as those of its user
 }
 
-// String returns one line like that of a token, which begins with "lcfsinvite1-".
+// String returns one line like that of a token, which begins with "lcfsinvite".
 func (i Invitation) String() string {
-	return invitationPrefix + encodeWithChecksum(i.Token.appendFields(i.Secret[:]))
+	return i.prefix() + encodeWithChecksum(i.Token.appendFields(i.Secret[:]))
+}
+
+func (i Invitation) prefix() string {
+	if i.IsForPerson {
+		return personPrefix
+	}
+	return invitationPrefix
 }
 
 // IsInvitation reports whether s begins like an invitation.
-func IsInvitation(s string) bool { return strings.HasPrefix(squeezeText(s), invitationPrefix) }
+func IsInvitation(s string) bool { return strings.HasPrefix(squeezeText(s), "lcfsinvite") }
 
 // ParseInvitation is ParseToken for an invitation.
 func ParseInvitation(s string) (i Invitation, err error) {
 	const op = "read invitation"
-	b, err := decodeWithChecksum(op, s, invitationPrefix)
+	i.IsForPerson = strings.HasPrefix(squeezeText(s), personPrefix)
+	b, err := decodeWithChecksum(op, s, i.prefix())
 	if err != nil {
 		return i, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -65,8 +66,12 @@ func (ms Machines) Name(id MachineID) string {
 	isOther := func(other MachineID) bool { return ms.all[other] != m }
 	ms.names[id] = id.String()
 	for _, name := range []string{cmp.Or(m.label, m.host), m.withHost(m.label), m.keyName(), m.withHost(m.keyName())} {
-		if found := ms.match(name); m != (machine{}) && name != unknownName && len(found) > 0 &&
-			!slices.ContainsFunc(found, isOther) {
+		found := ms.matchPerson(name)
+		if len(found) == 0 {
+			found = ms.match(name)
+		}
+		isUnique := len(found) > 0 && !slices.ContainsFunc(found, isOther)
+		if isUnique && m != (machine{}) && name != unknownName {
 			ms.names[id] = name
 			break
 		}
@@ -74,9 +79,13 @@ func (ms Machines) Name(id MachineID) string {
 	return ms.names[id]
 }
 
-// Find returns the ids for a name as Name gives it, or for a host. A label stands for all machines
-// with that key. Kinds: NotFound; Invalid if the text fits machines with different keys.
+// Find returns the ids for a person, for a name as Name gives it, or for a host. A label stands for
+// all machines with that key. Kinds: NotFound; Invalid if the text is no person, and fits machines
+// with different keys.
 func (ms Machines) Find(text string) ([]MachineID, error) {
+	if found := ms.matchPerson(text); len(found) > 0 {
+		return found, nil
+	}
 	found := ms.match(text)
 	if len(found) == 0 {
 		return nil, lcfs.Errorf("find machine", lcfs.NotFound, "no machine of this volume has the name %q", text).
@@ -97,6 +106,12 @@ func (ms Machines) HasMountAmong(ids []MachineID, silent *wire.MountsFlushed) bo
 	return slices.ContainsFunc(ids, func(id MachineID) bool {
 		return !ms.all[id].removed && slices.Contains(silent.GetMachines(), uint64(id))
 	})
+}
+
+// matchPerson returns the sorted ids of a person's machines, also of those with removed keys.
+func (ms Machines) matchPerson(name string) []MachineID {
+	labelOf := func(id MachineID) string { return ms.all[id].label }
+	return keys.SelectPerson(slices.Sorted(maps.Keys(ms.all)), labelOf, name)
 }
 
 // match returns the sorted ids that fit a text best. The host comes last, because a machine can

@@ -1,9 +1,12 @@
 package fusefs
 
 import (
+	"sync"
+
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"lcfs/fs/internal/caller"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 )
 
@@ -49,6 +52,21 @@ func (r *request) uidInHeader() uint32 {
 	}
 	return argsOf[fuse.InHeader](r).Uid
 }
+
+// storedUser returns the user of a request's program, as the checks of stored permissions need it.
+// A person owns all files, and so counts as root; the other users of that mount own none.
+func (r *request) storedUser(uid uint32) snapshotfs.User {
+	switch person := r.conn.owners.Person; {
+	case person == nil:
+		return snapshotfs.User{UID: r.conn.owners.Users.Stored(uid), Groups: sync.OnceValue(r.storedGroups)}
+	case uid == person.UID || uid == 0:
+		return snapshotfs.User{}
+	}
+	return unknownUser
+}
+
+// unknownUser owns no file, and is in no group.
+var unknownUser = snapshotfs.User{UID: noID, Groups: func() []uint32 { return nil }}
 
 // storedGroups returns the stored ids of the groups of the program that has caused a request, or
 // none if they are unknown. It reads /proc.

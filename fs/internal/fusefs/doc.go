@@ -108,7 +108,8 @@
 // (conn_sender.go).
 //
 // Config.Owners translates ids as they enter and leave this package: in attributes, in access
-// control lists, and for the owner of a new inode. All other packages see stored ids.
+// control lists, and for the owner of a new inode. All other packages see stored ids. In a person's
+// mount the kernel checks the stored modes as usual, and finds that person as each inode's owner.
 //
 // # Readers
 //

@@ -98,12 +98,14 @@ func (fs *filesystem) setattr(r *request) error {
 		c.Mode = &mode
 	}
 	if uid, ok := in.GetUID(); ok {
-		uid = r.conn.owners.Users.Stored(uid)
 		c.UID = &uid
 	}
 	if gid, ok := in.GetGID(); ok {
-		gid = r.conn.owners.Groups.Stored(gid)
 		c.GID = &gid
+	}
+	c, err := r.conn.owners.StoredChange(c)
+	if err != nil {
+		return err
 	}
 	if size, ok := in.GetSize(); ok {
 		s := int64(size)
@@ -115,7 +117,7 @@ func (fs *filesystem) setattr(r *request) error {
 	c.Mtime = timeToSet(in, fuse.FATTR_MTIME, fuse.FATTR_MTIME_NOW, in.Mtime, in.Mtimensec)
 	c.DropPrivileges = in.Valid&fuse.FATTR_KILL_SUIDGID != 0
 	var a ops.Attr
-	err := fs.vol.ChangeEvenIfReplaced(r.call, r.ino(), func() (err error) {
+	err = fs.vol.ChangeEvenIfReplaced(r.call, r.ino(), func() (err error) {
 		a, err = fs.vol.SetAttr(r.call, r.ino(), c)
 		return err
 	})
@@ -251,8 +253,8 @@ func (fs *filesystem) statfs(r *request) error {
 }
 
 func (r *request) fillAttr(a *ops.Attr, out *fuse.Attr) {
-	out.Ino, out.Mode, out.Nlink = uint64(a.Ino), a.Mode, a.Nlink
-	out.Uid, out.Gid, out.Rdev = r.conn.owners.Users.Local(a.UID), r.conn.owners.Groups.Local(a.GID), a.Rdev
+	out.Ino, out.Mode, out.Nlink, out.Rdev = uint64(a.Ino), a.Mode, a.Nlink, a.Rdev
+	out.Uid, out.Gid = r.conn.owners.LocalOwner(a)
 	size, blocks := ops.ShownSize(a)
 	out.Size, out.Blocks, out.Blksize = uint64(size), uint64(blocks), lcfs.BlockSize
 	out.Atime, out.Atimensec = splitTime(a.Atime)

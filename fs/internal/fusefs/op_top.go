@@ -7,7 +7,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -77,8 +76,8 @@ func (fs *filesystem) answerTopQuery(r *request, name string) error {
 		}
 		report := sample.Report(uid)
 		viewer := Viewer{GuessName: fs.places.nameOf}
-		if !report.AllUsers {
-			viewer.User = &snapshotfs.User{UID: r.conn.owners.Users.Stored(uid), Groups: sync.OnceValue(r.storedGroups)}
+		if user := r.storedUser(uid); !report.AllUsers && user.UID != 0 {
+			viewer.User = &user
 		}
 		fs.reporter.CompleteReport(r.call, report, viewer)
 		answer = report

@@ -180,10 +180,9 @@ func (fs *filesystem) adjustRemoveError(r *request, name string, err error) erro
 // refuseClosed refuses a program that may not use a node of a snapshot any more; see "Closed files"
 // in package snapshotfs. A thread that acts for others, as in the kernel's NFS server, is not root.
 func (fs *filesystem) refuseClosed(r *request) error {
-	uid, isKnown := r.knownSenderUID()
-	user := snapshotfs.User{UID: r.conn.owners.Users.Stored(uid), Groups: r.storedGroups}
-	if !isKnown {
-		user = snapshotfs.User{UID: noID, Groups: func() []uint32 { return nil }}
+	user := unknownUser
+	if uid, isKnown := r.knownSenderUID(); isKnown {
+		user = r.storedUser(uid)
 	}
 	return fs.snapshots.RefuseClosed(r.call, r.ino(), user)
 }

@@ -83,10 +83,17 @@ func (v *DB) reserveInodeNumbers(ctx context.Context) error {
 	return nil
 }
 
+// OwnerOfDir as the UID of a new inode stands for the owner and the group of its directory. Linux
+// has no user with this id.
+const OwnerOfDir uint32 = 1<<32 - 1
+
 // New creates an inode without a name in the key domain and the project of dir. The caller sets
 // mode, owner and times in rec; New sets the other fields.
 func (tx *Tx) New(dir *Node, rec meta.Inode) *Node {
 	v := tx.v
+	if rec.UID == OwnerOfDir {
+		rec.UID, rec.GID = dir.Rec.UID, dir.Rec.GID
+	}
 	rec.Ino, rec.FID, rec.Quota = lcfs.Ino(v.inos.next), lcfs.NewFID(), dir.Rec.Quota
 	v.inos.next++
 	tx.addInode(dir.Rec.Ino, dir.Rec.FID, &rec)

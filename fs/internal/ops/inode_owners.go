@@ -5,6 +5,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"lcfs/fs/internal/metadata"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
 )
 
 // IDPair says which id of this machine stands for a user or group in the volume. Processes of
@@ -66,14 +70,57 @@ func (m IDMap) translate(id uint32, from, to func(IDPair) uint32) uint32 {
 	return id
 }
 
-// Owners holds the maps of one mount. Operations take and return stored ids, so their caller
-// translates.
-type Owners struct{ Users, Groups IDMap }
+// Owners says how one mount translates owners. Operations take and return stored ids, so their
+// caller translates.
+type Owners struct {
+	Users, Groups IDMap
+	// Person, if not nil, appears as the owner of every inode, and the maps are empty. The volume
+	// gets no id of this machine. It also gets no set-ID bit on a regular file, which may be root's.
+	Person *Caller
+}
+
+// LocalOwner returns the ids with which an inode appears.
+func (o Owners) LocalOwner(a *Attr) (uid, gid uint32) {
+	if o.Person != nil {
+		return o.Person.UID, o.Person.GID
+	}
+	return o.Users.Local(a.UID), o.Groups.Local(a.GID)
+}
 
 // StoredCaller returns a caller on this machine with its stored ids.
 func (o Owners) StoredCaller(who Caller) Caller {
+	if o.Person != nil {
+		return Caller{UID: metadata.OwnerOfDir, GID: metadata.OwnerOfDir, Umask: who.Umask}
+	}
 	who.UID, who.GID = o.Users.Stored(who.UID), o.Groups.Stored(who.GID)
 	return who
+}
+
+// StoredChange returns a change on this machine with its stored ids. Kind NotPermitted: a person
+// gives a file away. That fails also for root, or its 'rsync -a' would lose all owners and succeed.
+// A person's change of the group has no effect, because 'rsync -a' sets each group of its user.
+func (o Owners) StoredChange(c Change) (Change, error) {
+	if o.Person != nil {
+		if c.UID != nil && *c.UID != o.Person.UID {
+			return c, &lcfs.Error{Op: "change owner", Kind: lcfs.NotPermitted}
+		}
+		c.UID, c.GID, c.isByPerson = nil, nil, true
+	}
+	if c.UID != nil {
+		c.UID = new(o.Users.Stored(*c.UID))
+	}
+	if c.GID != nil {
+		c.GID = new(o.Groups.Stored(*c.GID))
+	}
+	return c, nil
+}
+
+// limitModeOfPerson returns the mode that an inode gets if a person asks for this one.
+func limitModeOfPerson(mode uint32) uint32 {
+	if mode&meta.TypeMask == meta.TypeFile {
+		mode &^= modeSetUID | modeSetGID
+	}
+	return mode
 }
 
 // LocalXattr returns the value of an extended attribute as this machine shows it. Only access

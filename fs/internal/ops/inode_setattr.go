@@ -16,6 +16,8 @@ type Change struct {
 	Size           *int64
 	Atime, Mtime   *int64
 	DropPrivileges bool // clear the set-ID bits, as a write by a user other than the owner does
+
+	isByPerson bool // see Owners.Person
 }
 
 // Now is a time that SetAttr replaces with the current time.
@@ -63,6 +65,9 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 		}
 		if c.Mode != nil {
 			rec.Mode = rec.Mode&^modeBits | *c.Mode&modeBits
+			if c.isByPerson {
+				rec.Mode = limitModeOfPerson(rec.Mode)
+			}
 			if access != nil {
 				if err := writeACL(tx, n, aclAccess, access.afterChmod(rec.Mode)); err != nil {
 					return err

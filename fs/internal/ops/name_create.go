@@ -119,6 +119,9 @@ func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, cost int64
 	if err := tx.SpendAllowance(dir, cost+inodeCost(mode, inherited)); err != nil {
 		return nil, err
 	}
+	if who.UID == metadata.OwnerOfDir {
+		mode = limitModeOfPerson(mode)
+	}
 	now := tx.Now(dir)
 	rec := meta.Inode{Mode: mode, UID: who.UID, GID: who.GID, Rdev: rdev, Atime: now, Mtime: now, Ctime: now,
 		Btime: now}

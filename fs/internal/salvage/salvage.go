@@ -33,7 +33,7 @@ const (
 // Config configures a Salvager.
 type Config struct {
 	Host     string
-	UID, GID uint32 // the user who runs the mount
+	UID, GID uint32 // the user who runs the mount, or metadata.OwnerOfDir
 	Losses   *losses.Log
 	Told     func(changes int) // called with the number of changes after they are saved
 	GaveUp   func()            // called after changes are lost for good

@@ -102,6 +102,11 @@ func (c *Config) privateRecord(w *incident, kind uint32) meta.Inode {
 	return meta.Inode{Mode: kind | 0o700, UID: c.UID, GID: c.GID, Atime: now, Mtime: now, Btime: now}
 }
 
+// isOwnerOf reports whether an inode appears as that of the mount's user.
+func (c *Config) isOwnerOf(rec *meta.Inode) bool {
+	return rec.UID == c.UID || c.UID == metadata.OwnerOfDir
+}
+
 // buildTree builds the tree of names, with each inode under its former paths.
 func (k *Salvager) buildTree(ctx context.Context, w *incident, p *plan) error {
 	p.root = &node{named: map[string]*node{}}
@@ -238,7 +243,7 @@ func (k *Salvager) createIncidentDir(ctx context.Context, w *incident) error {
 			if err != nil {
 				return err
 			}
-			if n.Rec.UID != k.cfg.UID && n.Rec.Mode&0o011 != 0o011 {
+			if !k.cfg.isOwnerOf(&n.Rec) && n.Rec.Mode&0o011 != 0o011 {
 				// both users must reach their directories, which stay closed
 				tx.Edit(n).Mode |= 0o011
 			}
@@ -293,7 +298,8 @@ func (k *Salvager) createDirIfFree(tx *metadata.Tx, w *incident, rec meta.Inode)
 	if old != nil && p.tried[old.Rec.FID] { // created by a try with unknown outcome
 		return idOf(old), nil
 	}
-	if old != nil && done == nil && w.fromDisk && old.Rec.Btime == rec.Btime && old.Rec.UID == rec.UID {
+	isOfSamePlan := old != nil && old.Rec.Btime == rec.Btime && k.cfg.isOwnerOf(&old.Rec)
+	if isOfSamePlan && done == nil && w.fromDisk {
 		return idOf(old), nil
 	}
 	if done != nil || old != nil {

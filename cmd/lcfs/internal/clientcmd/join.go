@@ -1,6 +1,7 @@
 package clientcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -25,7 +26,8 @@ func joinCommand() *cobra.Command {
 		Use: "join [-|FILE]", Short: "Get a key for this machine, without a mount",
 		Long: `Accepts an invitation of 'lcfs key invite', and checks that this machine can open the volume. '-' reads the
 invitation from standard input, or asks for it at a terminal; FILE or "@FILE" reads it from a file. Afterwards,
-'lcfs ls', 'get', 'put' and the other commands without a mount need no option.
+'lcfs ls', 'get', 'put' and the other commands without a mount need no option. They also keep the pairs of --map-user
+and --map-group, and a person's view of owners.
 
 The key opens all files of its volume, whatever their permissions say. 'lcfs key protect' gives it a passphrase.
 
@@ -44,6 +46,7 @@ joins with 'lcfs cluster join'.`,
 	settings.DeclareStateDir(cmd, &f.stateDir)
 	settings.DeclareVolume(cmd, &f.volume)
 	f.passphrase.Declare(cmd)
+	membership.DeclareMaps(cmd, &f.maps)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -67,10 +70,13 @@ func (f *volumeFlags) join(cmd *cobra.Command, arg string) (m *membership.Member
 	}
 	if pki.IsInvitation(text) {
 		i, _ := pki.ParseInvitation(text) // likewise
-		m, err = membership.AcceptInvitation(ctx, f.stateDir, f.volume, i,
+		if err := membership.CheckGuest(cmd, i); err != nil {
+			return nil, err
+		}
+		m, err = membership.AcceptInvitation(ctx, f.stateDir, f.volume, i, f.maps,
 			func() { cmd.PrintErrln("waiting for 'lcfs key invite' to add this machine's key") })
 	} else if m, err = membership.Join(ctx, f.stateDir, f.volume, t); err == nil {
-		err = m.MarkJoined()
+		err = cmp.Or(m.KeepMaps(f.maps), m.MarkJoined())
 	}
 	if m != nil {
 		m.WarnOfReplaced(cmd.ErrOrStderr())

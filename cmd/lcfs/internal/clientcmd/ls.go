@@ -184,9 +184,9 @@ func (l *lister) printEntry(p, shown string, e iofs.DirEntry) error {
 	if err != nil {
 		return err
 	}
-	a := fs.AttrOf(info)
-	f := listedFile{Name: path.Base(p), Path: p, Type: "other", Size: info.Size(), UID: a.UID, GID: a.GID,
-		Mode: fmt.Sprintf("%04o", a.Mode&0o7777), Modified: info.ModTime()}
+	f := listedFile{Name: path.Base(p), Path: p, Type: "other", Size: info.Size(),
+		Mode: fmt.Sprintf("%04o", fs.AttrOf(info).Mode&0o7777), Modified: info.ModTime()}
+	f.UID, f.GID = fs.OwnerOf(info)
 	kind, arrow := "?", ""
 	switch info.Mode().Type() {
 	case 0:

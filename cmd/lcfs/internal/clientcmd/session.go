@@ -42,6 +42,7 @@ type volumeFlags struct {
 	masters                    []string
 	passphrase                 membership.Passphrase
 	timeout                    time.Duration
+	maps                       fs.Owners
 }
 
 func (f *volumeFlags) declare(cmd *cobra.Command) {
@@ -50,6 +51,7 @@ func (f *volumeFlags) declare(cmd *cobra.Command) {
 	settings.DeclareVolume(cmd, &f.volume)
 	settings.DeclareMasters(cmd, &f.masters)
 	f.passphrase.Declare(cmd)
+	membership.DeclareMaps(cmd, &f.maps)
 	cmd.Flags().StringVar(&f.keysFrom, "keys-from", "", "use the keys in this directory of 'lcfs key create'")
 	cmd.Flags().DurationVar(&f.timeout, "timeout", f.timeout, "give up if the servers do not answer for this long; 0 = never")
 }
@@ -133,6 +135,9 @@ func (f *volumeFlags) findMembership(ctx context.Context) (*membership.Membershi
 }
 
 func (f *volumeFlags) open(cmd *cobra.Command, m *membership.Membership, writes bool) (*fs.Volume, error) {
+	if stored, _ := m.ReadOwners(); stored.IsPerson && membership.HasTypedMaps(cmd) { // OpenKeyDir reports an error
+		return nil, cli.Fail(opening, membership.ErrMapsOfPerson, "")
+	}
 	key, err := f.passphrase.OpenKey(cmd.Context(), m.KeyPath())
 	if err != nil {
 		return nil, err
@@ -144,7 +149,8 @@ func (f *volumeFlags) open(cmd *cobra.Command, m *membership.Membership, writes 
 		defer cancel()
 	}
 	cfg := fs.Config{Masters: f.masters, Keys: key, Name: "lcfs " + cmd.Name(),
-		ReadOnly: !writes, OwnerOfDir: !platform.Native, NoSalvage: true}
+		ReadOnly: !writes, OwnerOfDir: !platform.Native, NoSalvage: true,
+		MapUsers: f.maps.MapUsers, MapGroups: f.maps.MapGroups}
 	if m.HasJoined() { // also with --master, so that the next command needs none
 		cfg.MastersDir = m.Dir
 	}

@@ -13,6 +13,7 @@ import (
 	"lcfs/cmd/lcfs/internal/settings"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/internal/status"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
 
@@ -77,6 +78,9 @@ func listLabels(cmd *cobra.Command, _ []string) (labels []string) {
 	slots, _ := p.ListKeys(cmd.Context(), q)
 	for _, s := range slots {
 		labels = append(labels, s.Label)
+		if person := keys.PersonOf(s.Label); person != "" && cmd.Name() != "rename" && !slices.Contains(labels, person) {
+			labels = append(labels, person)
+		}
 	}
 	return labels
 }

@@ -10,11 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
-	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/rundir"
 	"lcfs/pkg/wait"
@@ -129,12 +126,16 @@ func (s *Server) openAndMount(ctx context.Context, shelf holder.Shelf, point str
 	if err != nil {
 		return nil, explain(OpenVolume, err)
 	}
-	release, err := lockMountPoint(point)
+	bare, err := lockMountPoint(point)
 	if err != nil {
 		return nil, explain(TakePlace, errors.Join(err, volume.Close(ctx)))
 	}
+	restoreMode := bare.allowWriting()
 	kernel, err := volume.MountWith(point, how.MountOptions)
-	release()
+	if err := restoreMode(); err != nil {
+		s.log.Warn("the mount point will take files while nothing is mounted", "mount", point, "err", err)
+	}
+	bare.unlock()
 	if err != nil {
 		return nil, explain(Mount, errors.Join(err, volume.Close(ctx)))
 	}
@@ -147,7 +148,7 @@ func (s *Server) openAndMount(ctx context.Context, shelf holder.Shelf, point str
 func (s *Server) volumeConfig(point string, how Showing) fs.Config {
 	cfg := s.cfg.Volume
 	cfg.Masters, cfg.Name, cfg.ReadOnly, cfg.NoSnapshots = s.Masters(), point, how.ReadOnly, how.NoSnapshots
-	cfg.MapUsers, cfg.MapGroups, cfg.Subdir = how.MapUsers, how.MapGroups, how.Subdir
+	cfg.IsPerson, cfg.MapUsers, cfg.MapGroups, cfg.Subdir = how.IsPerson, how.MapUsers, how.MapGroups, how.Subdir
 	cfg.Remains = filepath.Join(rundir.Sessions(), cfg.Identity.CID.String())
 	return cfg
 }
@@ -172,29 +173,6 @@ func (s *Server) openVolume(ctx context.Context, shelf holder.Shelf, point strin
 	}
 	s.cfg.Made()
 	return fs.Open(ctx, held)
-}
-
-var errTaken = errors.New("something is mounted there already")
-
-// lockMountPoint keeps other processes from mounting at point until release, and fails if something
-// is mounted there. Without it, the second of two simultaneous mounts would cover the first. claim
-// waits only briefly, because the lock's holder may be waiting for this process, as in "flock POINT
-// lcfs mount POINT".
-func lockMountPoint(point string) (release func(), err error) {
-	const poll, limit = 10 * time.Millisecond, 2 * time.Second
-	release = func() {}
-	if f, err := os.Open(point); err == nil { // a user who may mount there can usually read it
-		release = func() { _ = disk.Unlock(f) }
-		for end := time.Now().Add(limit); unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == unix.EWOULDBLOCK &&
-			time.Now().Before(end); {
-			time.Sleep(poll)
-		}
-	}
-	if Mounted(point) {
-		release()
-		return nil, errTaken
-	}
-	return release, nil
 }
 
 // awaitEndAndFlush waits until the kernel has ended a mount, for any reason, and flushes its

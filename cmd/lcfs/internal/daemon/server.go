@@ -75,14 +75,10 @@ type Showing struct {
 	fs.MountOptions
 	ReadOnly bool `json:"read_only,omitempty"` // write nothing, not even for maintenance
 	// These are as in fs.Config.
-	NoSnapshots bool     `json:"no_snapshots,omitempty"`
-	MapUsers    fs.IDMap `json:"map_users,omitempty"`
-	MapGroups   fs.IDMap `json:"map_groups,omitempty"`
-	Subdir      string   `json:"subdir,omitempty"`
+	fs.Owners
+	NoSnapshots bool   `json:"no_snapshots,omitempty"`
+	Subdir      string `json:"subdir,omitempty"`
 }
-
-// MapsOwners reports whether the mount shows some owners with other ids.
-func (s Showing) MapsOwners() bool { return len(s.MapUsers)+len(s.MapGroups) > 0 }
 
 // CommonOptions holds options of the first mount that apply to the whole process. The command of a
 // further mount compares them with its own.

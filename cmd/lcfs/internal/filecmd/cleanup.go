@@ -87,7 +87,7 @@ If the command is interrupted, run it again. The exit status is 1 if it spares a
 		},
 	}
 	f := c.cmd.Flags()
-	f.StringVar(&c.request.Machine, "by", "", "the machine whose work is damage")
+	f.StringVar(&c.request.Machine, "by", "", "the person or machine whose work is damage")
 	f.StringVar(&c.since, "since", "", "with --by: snapshot, time, or how long ago")
 	f.StringVar(&c.request.Until, "until", "", "with --by: only in the files of one run, whose names end in this time")
 	f.Bool("accept-losses", false, "has no effect; the pages of 0.6 show it")

@@ -98,7 +98,7 @@ A name that reads as a time needs the form .snapshots/NAME. For the history of t
 		},
 	}
 	cmd.Flags().StringVar(&query.Since, "since", "", "only changes since this snapshot, time, or age")
-	cmd.Flags().StringVar(&query.By, "by", "", "only changes of this machine")
+	cmd.Flags().StringVar(&query.By, "by", "", "only changes of this person or machine")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -75,7 +75,7 @@ files that it has brought back; it fails if one cannot be read.`,
 		},
 	}
 	f := u.cmd.Flags()
-	f.StringVar(&u.request.Machine, "by", "", "the machine whose changes to undo")
+	f.StringVar(&u.request.Machine, "by", "", "the person or machine whose changes to undo")
 	f.StringVar(&u.request.Since, "since", "", "snapshot, time, or how long ago")
 	f.BoolVarP(&u.dry, "dry-run", "n", false, "only show the plan")
 	f.BoolP("yes", "y", false, "do not ask")

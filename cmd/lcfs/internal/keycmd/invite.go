@@ -32,6 +32,7 @@ const inviting = "invite a machine"
 // inviter is one run of 'lcfs key invite'. Package master/internal/access describes the exchange.
 type inviter struct {
 	newMember
+	person string // "" for a machine
 	ttl    time.Duration
 	asJSON bool
 
@@ -45,17 +46,28 @@ type inviter struct {
 func keyInviteCommand() *cobra.Command {
 	v := &inviter{}
 	cmd := &cobra.Command{
-		Use: "invite", Short: "Let another machine in: print an invitation, and wait for that machine",
+		Use: "invite [PERSON]", Short: "Let a person or a machine in: print an invitation, and wait for its use",
 		Long: `Prints an invitation, and waits until one machine has used it. On that machine, run
 'lcfs mount --join - MOUNTPOINT' and paste the invitation. On Windows, on macOS and without FUSE, run 'lcfs join -'
 instead. Run this command on the machine that made the volume, with the volume mounted.
 
+Give PERSON for each machine of a colleague. The key gets the label PERSON@HOST, and PERSON stands for all these keys
+in 'lcfs key remove' and in --by. A person's mount shows every file as that user's own, and comes back at each login.
+Leave PERSON out for servers, gateways and machines with several users: their mounts obey owners and permissions.
+
 The invitation is a secret while this command waits: its holder gets all files. It holds no key, and is worthless
 afterwards. Ctrl-C withdraws it.`,
-		Example: "  lcfs key invite\n  lcfs key invite --label backup --read-only\n  lcfs key invite --until 30d\n" +
-			"  lcfs key invite | ssh laptop lcfs mount --join - /mnt/team",
-		Args: cli.ExactArgs(0, "no arguments"),
-		RunE: func(cmd *cobra.Command, _ []string) error { return v.inviteGuest(cmd) },
+		Example: "  lcfs key invite bob\n  lcfs key invite eve --until 30d\n  lcfs key invite --label backup --read-only\n" +
+			"  lcfs key invite | ssh server lcfs mount --join - /mnt/team",
+		Args: cli.ArgsBetween(0, 1, "at most one PERSON"),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if len(args) == 1 {
+				if v.person, err = cleanPerson(cmd, args[0]); err != nil {
+					return err
+				}
+			}
+			return v.inviteGuest(cmd)
+		},
 	}
 	v.declareFlags(cmd, "", "name in 'lcfs key list', instead of the machine's own; the masters can read it")
 	cmd.Flags().DurationVar(&v.ttl, "ttl", time.Hour, "how long to wait for the machine")
@@ -67,6 +79,9 @@ func (v *inviter) inviteGuest(cmd *cobra.Command) error {
 	ctx := cmd.Context()
 	if err := v.checkFlags(cmd); err != nil {
 		return err
+	}
+	if len(v.labelFor(v.label)) > lcfs.MaxName {
+		return cli.UsageError(cmd, "PERSON@LABEL has more than %d bytes", lcfs.MaxName)
 	}
 	if err := v.openInvitation(ctx); err != nil {
 		return err
@@ -150,7 +165,7 @@ func (v *inviter) openInvitation(ctx context.Context) error {
 	t, err := pki.ParseToken(r.Token)
 	// otherwise hostile masters could lead the guest into a volume of theirs
 	t.CID, t.VID = v.own.Identity.CID, v.own.Keys.Volume
-	v.invitation = pki.Invitation{Token: t, Secret: pki.NewTokenSecret()}
+	v.invitation = pki.Invitation{Token: t, Secret: pki.NewTokenSecret(), IsForPerson: v.person != ""}
 	return cli.Fail(inviting, err, "")
 }
 
@@ -168,6 +183,13 @@ func (v *inviter) printInvitation(cmd *cobra.Command) (err error) {
 	if !slices.ContainsFunc(v.invitation.Token.Masters, isBeyondLoopback) {
 		cmd.PrintErrln("lcfs: warning: only this machine can reach the volume's servers; for another machine, " +
 			"see 'From one machine to three' in docs/03-cluster.md")
+	}
+	if v.person != "" {
+		rights := "read and change"
+		if v.reads {
+			rights = "read"
+		}
+		cmd.PrintErrf("%s can %s all files, whatever their permissions.\n", v.person, rights)
 	}
 	if v.asJSON {
 		line := map[string]any{"invitation": v.invitation.String(), "expires": until}
@@ -221,19 +243,27 @@ func (v *inviter) admitGuest(cmd *cobra.Command, g *wire.Guest) error {
 		return cli.Fail(inviting, err, "")
 	}
 	host := cmp.Or(status.CleanHost(g.Host), defaultLabel)
+	wanted := chooseFreeLabel(slots, v.labelFor(cmp.Or(v.label, host)))
 	switch old, is := findRecipient(slots, g.Recipient); {
 	case !is:
-		v.label = chooseFreeLabel(slots, cmp.Or(v.label, host))
+		v.label = wanted
 		if err := v.addKey(cmd.Context(), v.process, v.request, g.Recipient, g.Member); err != nil {
 			return err
 		}
 		cli.PrintSuccess(cmd, "The machine %s has joined; its key has the label %q%s", host, v.label,
 			describeUntil(v.until.at))
-	case !strings.EqualFold(old.Member, g.Member) || old.ReadOnly != v.reads || v.projects != "":
+	case !v.canKeep(old, g):
 		return cli.Fail(inviting, fmt.Errorf("the machine %s has the key %q already, which stays as it is", host, old.Label),
 			"run "+cli.QuoteCommand("lcfs key remove", old.Label)+", and invite the machine again")
 	default:
 		v.label = old.Label
+		if v.person != "" && keys.PersonOf(old.Label) == "" {
+			if err := v.process.RenameKey(cmd.Context(), v.request, g.Recipient, wanted); err != nil {
+				return cli.Fail("rename "+old.Label, err, "run "+cli.QuoteCommand("lcfs key rename "+
+					cli.QuoteForShell(old.Label), wanted))
+			}
+			v.label = wanted
+		}
 		if !v.until.given {
 			v.until.at = old.Until
 		} else if err := v.addKey(cmd.Context(), v.process, v.request, g.Recipient, g.Member); err != nil {
@@ -250,6 +280,23 @@ func (v *inviter) admitGuest(cmd *cobra.Command, g *wire.Guest) error {
 		line["until"] = v.until.at
 	}
 	return json.NewEncoder(cmd.OutOrStdout()).Encode(line)
+}
+
+// labelFor returns the label of a guest's key, from the name of its machine.
+func (v *inviter) labelFor(machine string) string {
+	if v.person == "" {
+		return machine
+	}
+	return v.person + "@" + machine
+}
+
+// canKeep reports whether the key that a guest has already fits this invitation. Another person's
+// key does not: its changes would appear under the new name.
+func (v *inviter) canKeep(old fs.Slot, g *wire.Guest) bool {
+	holder := keys.PersonOf(old.Label)
+	isOfOtherPerson := v.person != "" && holder != "" && !strings.EqualFold(holder, v.person)
+	hasSameRights := old.ReadOnly == v.reads && v.projects == ""
+	return strings.EqualFold(old.Member, g.Member) && hasSameRights && !isOfOtherPerson
 }
 
 // chooseFreeLabel returns the first of LABEL, LABEL-2 … that no slot has.

@@ -12,6 +12,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/target"
 	"lcfs/fs"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
 
@@ -68,6 +69,18 @@ func cleanLabel(cmd *cobra.Command, label string) (string, error) {
 	return label, nil
 }
 
+// cleanPerson returns the typed name of a person, with single spaces.
+func cleanPerson(cmd *cobra.Command, name string) (string, error) {
+	const longest = 64
+	switch name = strings.Join(strings.Fields(name), " "); {
+	case name == "" || len(name) > longest:
+		return "", cli.UsageError(cmd, "the name of a person has 1 to %d bytes", longest)
+	case strings.Contains(name, "@") || cli.Escape(name) != name:
+		return "", cli.UsageError(cmd, "the name %q must be plain text without '@': the label will be PERSON@HOST", name)
+	}
+	return name, nil
+}
+
 func hasLabel(slots []fs.Slot, label string) bool {
 	return slices.ContainsFunc(slots, func(s fs.Slot) bool { return s.Label == label })
 }
@@ -79,6 +92,15 @@ func findRecipient(slots []fs.Slot, recipient string) (fs.Slot, bool) {
 		}
 	}
 	return fs.Slot{}, false
+}
+
+// findSlots returns all slots of a person, or else the result of findSlot.
+func findSlots(what string, slots []fs.Slot, name string) ([]fs.Slot, error) {
+	if all := keys.SelectPerson(slots, func(s fs.Slot) string { return s.Label }, name); len(all) > 0 {
+		return all, nil
+	}
+	s, err := findSlot(what, slots, name)
+	return []fs.Slot{s}, err
 }
 
 // findSlot finds the slot that name identifies, as a label or as the beginning of a recipient.
@@ -114,6 +136,9 @@ func guessLabel(slots []fs.Slot, name string) string {
 			return s.Label
 		}
 		labels = append(labels, s.Label)
+		if person := keys.PersonOf(s.Label); person != "" {
+			labels = append(labels, person)
+		}
 	}
 	return cli.NearestWord(name, labels)
 }

@@ -4,9 +4,14 @@ package keyfilecmd
 
 import (
 	"context"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/membership"
+	"lcfs/cmd/lcfs/internal/systemd"
 	"lcfs/pkg/lcfs"
 )
 
@@ -21,4 +26,23 @@ func refuseOlderMounts(ctx context.Context, volume lcfs.VolumeID) error {
 		}
 	}
 	return nil
+}
+
+// disableLoginMounts disables the user's units that would need the passphrase of these key files.
+// Only the system's units can ask for one.
+func disableLoginMounts(cmd *cobra.Command, keyFiles []string) {
+	for _, path := range keyFiles {
+		for _, point := range membership.ListMountPoints(filepath.Dir(path)) {
+			unit := systemd.LoginMount(point)
+			if !unit.IsEnabled() {
+				continue
+			}
+			next := "after 'lcfs key protect --remove', " + cli.QuoteCommand("systemctl --user enable", unit.Unit()) +
+				" turns that on again"
+			if unit.Disable(cmd.Context()) != nil {
+				next = "run " + cli.QuoteCommand("systemctl --user disable", unit.Unit()) + " first"
+			}
+			cli.PrintWarning(cmd, "a login cannot ask for the passphrase, so mount %s by hand from now on; %s", point, next)
+		}
+	}
 }

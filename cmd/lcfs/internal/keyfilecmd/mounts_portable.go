@@ -5,6 +5,8 @@ package keyfilecmd
 import (
 	"context"
 
+	"github.com/spf13/cobra"
+
 	"lcfs/pkg/lcfs"
 )
 
@@ -12,3 +14,4 @@ import (
 
 func hasMounts(context.Context) bool                         { return false }
 func refuseOlderMounts(context.Context, lcfs.VolumeID) error { return nil }
+func disableLoginMounts(*cobra.Command, []string)            {}

@@ -39,7 +39,7 @@ passphrase, the command asks for that one first. Without the passphrase or a rec
 
 'lcfs mount' then asks for the passphrase: at the terminal, or through systemd for a unit and at boot. It also takes
 --passphrase-file. A running mount never asks, not even after a crash or an upgrade. 'lcfs ls', 'get', 'put' and 'sftp' ask
-each time.
+each time. A person's mount at login cannot ask, so this command turns it off.
 
 If this machine has the keys of several volumes, give VOLUME, the beginning of an id in 'lcfs key show'. For a directory
 of 'lcfs key create', give it as --state-dir.`,
@@ -74,6 +74,9 @@ func (p *protector) protectKeys(cmd *cobra.Command, stateDir, prefix string) err
 	}
 	if err := p.rewriteKeys(cmd, paths, opened); err != nil {
 		return err
+	}
+	if !p.remove {
+		disableLoginMounts(cmd, paths)
 	}
 	if mentionOtherVolumes(cmd, stateDir); !p.asJSON {
 		return nil

@@ -6,6 +6,7 @@
 //	identity.pem  the certificate; written last, so a directory with this file is complete
 //	volume.key    this machine's keys for the volume; joining again keeps them
 //	keyring       the last keyring that this machine saw
+//	owners        a person's view of owners, or the maps of the join; missing: the volume's ids
 //	unsent/       changes that mounts could not send before their end
 //	masters       the masters' addresses
 //	joined        exists if the machine joined with a token

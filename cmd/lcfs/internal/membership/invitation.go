@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/fs"
+	"lcfs/internal/election"
 	"lcfs/internal/status"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
@@ -29,9 +31,9 @@ const (
 )
 
 // AcceptInvitation joins the cluster unless this machine has joined it, and returns when the
-// inviter has added this machine's key. It can be repeated after an interruption. It calls slow
-// once if the inviter does not answer soon.
-func AcceptInvitation(ctx context.Context, stateDir, volume string, i pki.Invitation,
+// inviter has added this machine's key. It stores the command's maps of owners. It can be repeated
+// after an interruption. It calls slow once if the inviter does not answer soon.
+func AcceptInvitation(ctx context.Context, stateDir, volume string, i pki.Invitation, maps fs.Owners,
 	slow func()) (*Membership, error) {
 	if err := precheckVolume(ctx, i.Token, volume); err != nil {
 		return nil, err
@@ -60,7 +62,7 @@ func AcceptInvitation(ctx context.Context, stateDir, volume string, i pki.Invita
 		return nil, cli.Fail("keep identity", err, "")
 	}
 	defer time.AfterFunc(3*time.Second, slow).Stop()
-	return m, m.awaitAdmission(ctx, i)
+	return m, m.admitWithOwners(ctx, i, maps)
 }
 
 func joinAsGuest(ctx context.Context, dir, volume string, t pki.Token) (*Membership, error) {
@@ -89,10 +91,8 @@ func joinAsGuest(ctx context.Context, dir, volume string, t pki.Token) (*Members
 // replaceRemovedKey gives this machine a new key if its old one no longer opens the volume. That
 // key may have been removed because it has leaked. It is put aside, not deleted.
 func (m *Membership) replaceRemovedKey(ctx context.Context) error {
-	r, _ := CallLeader(ctx, m, wire.AdminClient.AnswerInvitation, // without a secret, this only asks
-		&wire.GuestRequest{Secret: make([]byte, 16), Guest: &wire.Guest{Member: m.Keys.MemberKey()}})
-	if r.GetAdmitted() {
-		return nil
+	if isAdmitted, err := m.isAdmitted(ctx); isAdmitted || err != nil {
+		return err
 	}
 	fresh, err := keys.NewIdentity()
 	if err != nil {
@@ -103,6 +103,22 @@ func (m *Membership) replaceRemovedKey(ctx context.Context) error {
 		_, err = ReplaceKey(m.KeyPath(), m.Keys)
 	}
 	return err
+}
+
+// isAdmitted asks the masters whether the keyring has this machine's key.
+func (m *Membership) isAdmitted(ctx context.Context) (bool, error) {
+	ctx, cancel := cli.WithPatience(ctx)
+	defer cancel()
+	var r *wire.GuestReply
+	err := election.RepeatCall(ctx, func() (err error) {
+		r, err = CallLeader(ctx, m, wire.AdminClient.AnswerInvitation, // without a secret, this only asks
+			&wire.GuestRequest{Secret: make([]byte, 16), Guest: &wire.Guest{Member: m.Keys.MemberKey()}})
+		return err
+	})
+	if lcfs.KindOf(err) == lcfs.Unauthenticated { // the answer for any other key
+		return false, nil
+	}
+	return r.GetAdmitted(), err
 }
 
 // ReplaceKey saves a key at path. If another key is there, ReplaceKey puts it aside, and says
@@ -125,8 +141,9 @@ func (m *Membership) HasSeenOwnSlot() bool {
 		slices.ContainsFunc(k.Slots(), func(s keys.Slot) bool { return s.MemberKey() == m.Keys.MemberKey() })
 }
 
-// awaitAdmission repeats this machine's answer until the keyring has its key.
-func (m *Membership) awaitAdmission(ctx context.Context, i pki.Invitation) error {
+// awaitAdmission repeats this machine's answer until the keyring has its key. With needsInviter,
+// the answer must also reach the inviter.
+func (m *Membership) awaitAdmission(ctx context.Context, i pki.Invitation, needsInviter bool) error {
 	const (
 		pause      = 200 * time.Millisecond
 		forInviter = 20 * time.Second // in which the inviter finds a new leader
@@ -138,7 +155,7 @@ func (m *Membership) awaitAdmission(ctx context.Context, i pki.Invitation) error
 	for began, hoped := time.Now(), time.Now(); ; {
 		r, err := CallLeader(ctx, m, wire.AdminClient.AnswerInvitation, q)
 		switch late := time.Since(began) > inAll; {
-		case r.GetAdmitted():
+		case r.GetAdmitted() && (r.Awaited || !needsInviter):
 			return nil
 		case err != nil && (late || lcfs.KindOf(err) != lcfs.Unavailable):
 			return cli.Fail(accepting, err, "")

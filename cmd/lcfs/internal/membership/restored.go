@@ -129,7 +129,7 @@ func (m *Membership) replaceLostClusters(ctx context.Context) error {
 		if old.Dir == m.Dir || !joinedWithToken(old.Dir) || old.hasLivingMaster(ctx) || ctx.Err() != nil {
 			continue
 		}
-		for _, point := range readMountPoints(old.Dir) {
+		for _, point := range ListMountPoints(old.Dir) {
 			if err := KeepMountPoint(m.Dir, point); err != nil {
 				return err
 			}

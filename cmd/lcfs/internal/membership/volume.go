@@ -124,7 +124,7 @@ func (m *Membership) enterVolume(offered, wanted string, id lcfs.VolumeID) error
 		return err
 	}
 	err = disk.MkdirAll(m.Dir)
-	for _, point := range readMountPoints(m.aside) { // they belong to the name
+	for _, point := range ListMountPoints(m.aside) { // they belong to the name
 		err = errors.Join(err, KeepMountPoint(m.Dir, point))
 	}
 	return err

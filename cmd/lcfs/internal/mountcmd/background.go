@@ -34,7 +34,13 @@ const keyMark = "\x00key "
 
 // mountAndReport mounts in the background, and says which kind of volume that was.
 func (o *mountOptions) mountAndReport(cmd *cobra.Command) error {
-	if err := o.mountInBackground(cmd); err != nil {
+	mount := o.mountInBackground
+	if o.personsKey != nil {
+		mount = o.mountNowAndAtLogin
+	} else if o.isJobOfLoginUnit(cmd) {
+		mount = o.startLoginUnit
+	}
+	if err := mount(cmd); err != nil {
 		return err
 	}
 	o.warnOfOverlap(cmd)

@@ -53,7 +53,6 @@ func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount fun
 	if err := o.confirmDoubtfulMount(cmd); err != nil {
 		return err
 	}
-	warnOfHiddenFiles(cmd.ErrOrStderr(), o.point)
 	if o.Join != "" {
 		if o.Join, err = membership.ReadTokenOrInvitation(cmd.Context(), o.Join); err != nil {
 			return err
@@ -64,7 +63,9 @@ func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount fun
 			return err
 		}
 	}
+	warnOfHiddenFiles(cmd.ErrOrStderr(), o.point)
 	o.Verbose, _ = cmd.Flags().GetBool("verbose")
+	o.HasTypedMaps = membership.HasTypedMaps(cmd)
 	switch {
 	case o.offsite.mountsCopy:
 		return o.mountCopy(cmd, mount)
@@ -135,7 +136,7 @@ func (o *mountOptions) check(cmd *cobra.Command) error {
 			return cli.Fail("mount at "+o.point, errors.New("fusermount3 is missing"),
 				"install the package fuse3; in a container, mount as root: --user 0")
 		}
-		if err := unix.Access(o.point, unix.W_OK); err != nil {
+		if err := checkOwnMountPoint(o.point); err != nil {
 			return cli.Fail("mount at "+o.point, err, "choose a directory that is yours")
 		}
 	}

@@ -3,6 +3,7 @@ package mountcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"time"
@@ -86,16 +87,28 @@ func (o *mountOptions) skipJoin(ctx context.Context) error {
 	return nil
 }
 
+// checkInvitation makes the checks that must fail before an invitation is used up.
+func (o *mountOptions) checkInvitation(cmd *cobra.Command, i pki.Invitation) error {
+	if err := membership.CheckGuest(cmd, i); err != nil {
+		return err
+	}
+	if list := describeHiddenFiles(o.point); i.IsForPerson && list != "" {
+		return cli.Fail("mount at "+o.point, fmt.Errorf("each login would hide the files there (%s)", list),
+			"move them elsewhere, or choose an empty directory; the invitation is still valid")
+	}
+	return checkWritableDir(o.stateDir, "--state-dir")
+}
+
 // acceptInvitation gets this machine a key, and turns the mount into one without --join.
 func (o *mountOptions) acceptInvitation(cmd *cobra.Command) error {
 	i, err := pki.ParseInvitation(o.Join)
 	if err == nil {
-		err = checkWritableDir(o.stateDir, "--state-dir") // before the invitation is used up
+		err = o.checkInvitation(cmd, i)
 	}
 	if err != nil {
 		return err
 	}
-	m, err := membership.AcceptInvitation(cmd.Context(), o.stateDir, o.Volume, i,
+	m, err := membership.AcceptInvitation(cmd.Context(), o.stateDir, o.Volume, i, o.Show.Owners,
 		func() { cmd.PrintErrln("waiting for 'lcfs key invite' to add this machine's key") })
 	if m != nil {
 		m.WarnOfReplaced(cmd.ErrOrStderr())
@@ -110,6 +123,9 @@ func (o *mountOptions) acceptInvitation(cmd *cobra.Command) error {
 		o.Masters = m.Masters
 	}
 	o.isInvited = true
+	if i.IsForPerson {
+		o.personsKey = m
+	}
 	cmd.PrintErrf("This machine has a key now. From now on, %s mounts this volume.\n",
 		cli.QuoteCommand(o.formatNextMount(cmd, m), o.point))
 	return nil

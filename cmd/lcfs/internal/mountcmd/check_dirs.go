@@ -109,6 +109,14 @@ func resolveMountPoint(ctx context.Context, path string) (string, error) {
 	return real, nil
 }
 
+// checkOwnMountPoint refuses a directory at which a user other than root may not mount.
+func checkOwnMountPoint(point string) error {
+	if info, err := os.Stat(point); err == nil && daemon.IsClosedDir(info) {
+		return nil
+	}
+	return unix.Access(point, unix.W_OK)
+}
+
 // adviseOwnDir says how a user other than root gets a mount point at path.
 func adviseOwnDir(path string) string {
 	return "choose a directory that is yours, such as ~/data, or make this one with " +
@@ -128,24 +136,28 @@ func mountErrorAt(ctx context.Context, path string) error {
 
 // warnOfHiddenFiles warns that a mount at point will hide the files in that directory.
 func warnOfHiddenFiles(w io.Writer, point string) {
+	if list := describeHiddenFiles(point); list != "" {
+		fmt.Fprintf(w, "lcfs: %s is not empty: until you unmount, the mount hides the files there (%s); "+
+			"to have them in the volume, unmount, move them elsewhere, mount, and move them here\n", point, list)
+	}
+}
+
+// describeHiddenFiles names some of the files that a mount at point would hide, or returns "".
+func describeHiddenFiles(point string) string {
 	const named = 3
 	if daemon.Automounted(point) { // reading the directory would trigger the mount
-		return
+		return ""
 	}
 	dir, err := os.Open(point)
 	if err != nil {
-		return // the user could not see these files anyway
+		return "" // the user could not see these files anyway
 	}
 	defer dir.Close()
 	names, _ := dir.Readdirnames(1000)
-	if len(names) == 0 {
-		return
-	}
 	slices.Sort(names)
 	list := strings.Join(cli.QuoteAll(names[:min(len(names), named)]), ", ")
 	if len(names) > named {
 		list += ", …"
 	}
-	fmt.Fprintf(w, "lcfs: %s is not empty: until you unmount, the mount hides the files there (%s); "+
-		"to have them in the volume, unmount, move them elsewhere, mount, and move them here\n", point, list)
+	return list
 }

@@ -1,6 +1,7 @@
 package mountcmd
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -32,6 +33,10 @@ func (o *mountOptions) refuseNewVolume(cmd *cobra.Command) error {
 	}
 	// package embedded refuses a directory that has only a part of a volume
 	isNew := !hasMaster && !embedded.Exists(o.dataDir) && !chunkserver.Exists(embedded.Disk(o.dataDir))
+	if isNew && isAtLogin() {
+		return cli.Fail("mount at "+o.point, errors.New("this user has no key of a volume that belongs there"),
+			"join with "+cli.QuoteCommand("lcfs mount --join -", o.point)+", or run "+quoteUnitCommand("disable", o.point))
+	}
 	if isNew {
 		if err := o.refuseAbsentDisk(); err != nil {
 			return err

@@ -19,14 +19,15 @@ type mountOptions struct {
 	mountSettings
 
 	// The checks turn these into settings.
-	ifNew     bool // join only if this machine has not joined yet
-	isInvited bool // this command has accepted an invitation
-	keysFrom  string
-	offsite   offsiteOptions
-	memory    string
-	cacheSize string
-	snapshots string // on or off; see parseSnapshots
-	blank     string // "--join" or "--master" if that flag was empty, as with an unset shell variable
+	ifNew      bool                   // join only if this machine has not joined yet
+	isInvited  bool                   // this command has accepted an invitation
+	personsKey *membership.Membership // not nil if that invitation was for a person
+	keysFrom   string
+	offsite    offsiteOptions
+	memory     string
+	cacheSize  string
+	snapshots  string // on or off; see parseSnapshots
+	blank      string // "--join" or "--master" if that flag was empty, as with an unset shell variable
 
 	passphrase membership.Passphrase
 
@@ -52,6 +53,9 @@ missing directory in /mnt, /media or your home directory is created.
 To get into a cluster's volume, run 'lcfs key invite' on the machine that made it, and paste the invitation into
 'lcfs mount --join - MOUNTPOINT'. Later mounts need no option.
 
+After 'lcfs key invite PERSON', the mount shows every file as yours, and a new file gets the owner and the group of its
+directory. Such a join needs an empty directory and no sudo. It also enables a service that mounts at each login.
+
 Without options, the command mounts the first of these: the volume whose invitation was pasted for this MOUNTPOINT, this
 machine's local volume, the volume of its cluster, or a new local volume. A local volume needs no servers, and keeps its
 data in --data-dir. Give --data-dir to choose a local volume, or --master to choose among several clusters.
@@ -69,8 +73,9 @@ machine's key still opens the whole volume.
 With --snapshots=off, this mount has no .snapshots, so programs there cannot read deleted or earlier files. The cluster
 still takes snapshots, and other mounts show them.
 
-If you have the uid 1000 on other machines and 1001 on this one, mount with --map-user 1000:1001. Your files are then
-yours everywhere. The mount swaps the two numbers, so the files of the volume's user 1001 appear with 1000.
+If you have the uid 1000 on other machines and 1001 on this one, join with --map-user 1000:1001. Your files are then
+yours everywhere. The mount swaps the two numbers, so the files of the volume's user 1001 appear with 1000. The machine
+keeps the pairs of its join for all later commands. Without --join, the pairs hold for one mount.
 
 With --offsite, the mount shows an offsite copy with all its snapshots, read-only, and needs no cluster. It keeps the
 copy's metadata in $TMPDIR or /var/tmp until the unmount. Together with --master, --join or --data-dir, the command
@@ -144,9 +149,12 @@ func (o *mountOptions) runWorker(cmd *cobra.Command, point string) error {
 	case o.readyFD > 0:
 		err = serveForStarter(cmd, link, o.readyFD)
 	default:
+		isChecked := false
 		err = o.checkAndMount(cmd, point, func() error {
+			isChecked = true
 			return serveFirstMount(cmd, link, o.mountSettings, o.passphrase.OpenKey, nil)
 		})
+		err = endHopelessTries(err, isChecked)
 	}
 	link.End() // not deferred: after a panic the mount needs a successor
 	return err

@@ -14,6 +14,10 @@
 // attach.go asks that process to mount instead. For an offsite copy, the checks end with a restore
 // into a temporary data directory (offsite.go).
 //
+// A person's join mounts through the user's unit, which each login starts again (login.go). The
+// worker closes a person's bare mount point before it asks a server, so no file lands there while
+// the unit waits for the network (owners.go).
+//
 // A mount creates no volume where the user probably means an existing one (check_new.go):
 //
 //   - Each mount of a local volume records, beside the key, on which filesystem the data directory
@@ -23,6 +27,7 @@
 //   - Without --data-dir, a user who has joined a cluster gets no new volume. Neither does root, if
 //     a user at hand has joined. Root only looks for names in that user's default state directory,
 //     and never uses the key.
+//   - The user's unit creates no volume at all.
 //
 // These checks never apply to a directory with data, so they lock nobody out of a volume.
 //

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -46,8 +45,7 @@ func (o *mountOptions) declareFlags(cmd *cobra.Command) {
 	f.StringVar(&o.snapshots, "snapshots", "on", "on, or off: the mount has no .snapshots, as for a gateway or a container")
 	f.Var(subdirValue{&o.Show.Subdir}, "subdir", "show only this directory of the volume; a convenience, no protection")
 	f.BoolVar(&o.Show.Others, "allow-other", cli.IsRoot(), "let other users in, with the permissions that files give them")
-	f.Var(idMapValue{&o.Show.MapUsers}, "map-user", "the volume's user STORED is this machine's user LOCAL, as in 1000:1001")
-	f.Var(idMapValue{&o.Show.MapGroups}, "map-group", "like --map-user, for a group")
+	membership.DeclareMaps(cmd, &o.Show.Owners)
 	f.BoolVar(&o.Show.NoSyncfs, "no-syncfs", false, "sync(1) never waits for this mount, and makes none of its data durable")
 	f.DurationVar(&o.Wait, "wait", 0, "how long to go on trying while no master answers, as after a power cut")
 	f.BoolVar(&o.Show.Debug, "debug-fuse", false, "log each request of the kernel")
@@ -158,33 +156,4 @@ func (v subdirValue) Set(s string) error {
 	}
 	*v.path = path.Clean("/" + s)[1:]
 	return nil
-}
-
-// idMapValue is the value of --map-user and --map-group. Each use of the flag adds pairs.
-type idMapValue struct{ pairs *fs.IDMap }
-
-// String returns the pairs as Set reads them.
-func (v idMapValue) String() string {
-	var list []string
-	for _, p := range *v.pairs {
-		list = append(list, fmt.Sprintf("%d:%d", p.Stored, p.Local))
-	}
-	return strings.Join(list, ",")
-}
-
-// Type returns the name of the value in the help.
-func (v idMapValue) Type() string { return "STORED:LOCAL" }
-
-// Set parses a list of pairs.
-func (v idMapValue) Set(list string) error {
-	for pair := range strings.SplitSeq(list, ",") {
-		first, second, _ := strings.Cut(strings.TrimSpace(pair), ":")
-		stored, err1 := strconv.ParseUint(first, 10, 32)
-		local, err2 := strconv.ParseUint(second, 10, 32)
-		if err1 != nil || err2 != nil {
-			return errors.New("want the number in the volume and that on this machine, such as 1000:1001")
-		}
-		*v.pairs = append(*v.pairs, fs.IDPair{Stored: uint32(stored), Local: uint32(local)})
-	}
-	return v.pairs.Check()
 }

@@ -50,6 +50,8 @@ type mountSettings struct {
 	Join     string        `json:"join,omitempty"` // the token
 	Replicas int           `json:"replicas,omitempty"`
 	Wait     time.Duration `json:"wait,omitempty"` // for masters that do not answer
+	// HasTypedMaps says that the maps in Show are options, not only settings.
+	HasTypedMaps bool `json:"has_typed_maps,omitempty"`
 }
 
 // encodedSettings has the paths as bytes, because JSON would change a name that is not UTF-8.

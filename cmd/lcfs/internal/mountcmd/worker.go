@@ -265,7 +265,10 @@ func (w *worker) startServer(ctx context.Context) (*daemon.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	note, err := w.forSuccessors(m).encode()
+	var note json.RawMessage
+	if err = w.applyOwners(m); err == nil {
+		note, err = w.forSuccessors(m).encode()
+	}
 	if err == nil {
 		err = w.link.Process().KeepNote(settingsNote, note)
 	}
@@ -322,7 +325,7 @@ func (w *worker) joinOrFindMembership(ctx context.Context) (*membership.Membersh
 		return nil, err
 	}
 	m.WarnOfReplaced(w.messages)
-	if err := m.MarkJoined(); err != nil || w.Volume == "" {
+	if err := cmp.Or(m.KeepMaps(w.Show.Owners), m.MarkJoined()); err != nil || w.Volume == "" {
 		return m, err
 	}
 	return m, cli.Fail("keep identity", m.ClaimMountPoint(w.point), "")

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/fs"
 )
 
 // The search for a writable place ends at these limits.
@@ -71,7 +72,14 @@ func findWritable(top string) (found, isComplete bool) {
 
 // adviseDirectory says how this user gets a directory below a top that has another owner.
 func (o *mountOptions) adviseDirectory(owner uint32) string {
-	uid, gid := o.Show.MapUsers.Stored(uint32(os.Geteuid())), o.Show.MapGroups.Stored(uint32(os.Getegid()))
+	owners := o.Show.Owners
+	if stored, err := fs.ReadOwners(o.identityDir); o.identityDir != "" && err == nil {
+		owners = stored.WithMaps(owners.MapUsers, owners.MapGroups)
+	}
+	if owners.IsPerson {
+		return "run " + cli.QuoteCommand("chmod u+w", o.point)
+	}
+	uid, gid := owners.MapUsers.Stored(uint32(os.Geteuid())), owners.MapGroups.Stored(uint32(os.Getegid()))
 	name := os.Getenv("USER")
 	if u, err := user.Current(); err == nil {
 		name = u.Username
@@ -82,7 +90,7 @@ func (o *mountOptions) adviseDirectory(owner uint32) string {
 			"'Sharing a directory' in docs/04-mounts.md",
 			cli.QuoteCommand(fmt.Sprintf("sudo install -d -o %d -g %d", uid, gid), dir))
 	}
-	stored := o.Show.MapUsers.Stored(owner)
+	stored := owners.MapUsers.Stored(owner)
 	return fmt.Sprintf("if you are the user %d on other machines, mount with --map-user %[1]d:%d; else ask that user "+
 		"to run %s", stored, os.Geteuid(), cli.QuoteCommand("install -d -m 1777", path.Join(path.Dir(dir), "public")))
 }

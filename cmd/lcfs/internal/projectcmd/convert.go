@@ -87,6 +87,9 @@ func (c *conversion) openDirs(ctx context.Context, path string) (err error) {
 		return cli.Fail(c.what, fmt.Errorf("the mount at %s would stay with the old directory", cli.Escape(point)),
 			"unmount it first")
 	}
+	if err := c.refusePerson(); err != nil {
+		return err
+	}
 	if c.parent, err = openProjectDir(ctx, c.what, filepath.Dir(c.dir.path)); err != nil {
 		return err
 	}
@@ -96,6 +99,15 @@ func (c *conversion) openDirs(ctx context.Context, path string) (err error) {
 	}
 	c.in, err = treecopy.Open(c.parent.path)
 	return cli.Fail(c.what, err, "")
+}
+
+// refusePerson refuses a person's mount, which hides the owners that the clone must keep.
+func (c *conversion) refusePerson() error {
+	owners, err := fs.ReadOwners(c.dir.process.IdentityDir)
+	if _, isProject := c.dir.projectAtTop(); owners.IsPerson && !isProject {
+		err = errors.New("the directory exists, and a person's mount cannot keep the owners of its files")
+	}
+	return cli.Fail(c.what, err, "run this as root on a server, or choose a new name")
 }
 
 func (c *conversion) refuseProject() error {

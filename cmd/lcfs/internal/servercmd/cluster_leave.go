@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/cmd/lcfs/internal/destination"
 	"lcfs/cmd/lcfs/internal/host"
 	"lcfs/cmd/lcfs/internal/membership"
@@ -132,8 +133,8 @@ func (d *departure) leaveCluster(ctx context.Context) error {
 		}
 	}()
 	for _, step := range []func(context.Context) error{d.findServers, d.findKeys, d.refuseLateChanges,
-		d.refuseMembers, d.refuseMounts, d.confirmPlan, d.stopServers, d.clearCache, d.moveKeys, d.eraseDirs,
-		d.endOffsiteSchedules, d.endNotify, d.resetSettings} {
+		d.refuseMembers, d.refuseMounts, d.confirmPlan, d.endLoginMounts, d.stopServers, d.clearCache, d.moveKeys,
+		d.eraseDirs, d.endOffsiteSchedules, d.endNotify, d.resetSettings} {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -177,6 +178,25 @@ func (d *departure) confirmPlan(context.Context) error {
 func hasRootKey(dir string) bool {
 	k, err := keys.ReadFile(filepath.Join(dir, membership.KeyFile))
 	return err == nil && k.HasRoot()
+}
+
+// endLoginMounts turns this user's mount points into ordinary directories again.
+func (d *departure) endLoginMounts(ctx context.Context) error {
+	if cli.IsRoot() { // refuseMounts knows root's units
+		return nil
+	}
+	for _, dir := range d.keyDirs {
+		for _, point := range membership.ListMountPoints(dir) {
+			if unit := systemd.LoginMount(point); unit.IsEnabled() {
+				if err := cmp.Or(unit.Stop(ctx), unit.Disable(ctx)); err != nil {
+					return lcfs.WithRemedy(err, "run this in a login session of your own, without su or sudo")
+				}
+				d.note("A login no longer mounts %s.", point)
+			}
+			daemon.ReopenMountPoint(point)
+		}
+	}
+	return nil
 }
 
 // stopServers stops the servers for good.

@@ -128,8 +128,15 @@ func listOne(info iofs.FileInfo, err error) (sftp.ListerAt, error) {
 // fileInfo describes a file to the client, with the same owner on all systems.
 type fileInfo struct{ iofs.FileInfo }
 
-func (i fileInfo) Uid() uint32 { return fs.AttrOf(i.FileInfo).UID }
-func (i fileInfo) Gid() uint32 { return fs.AttrOf(i.FileInfo).GID }
+func (i fileInfo) Uid() uint32 {
+	uid, _ := fs.OwnerOf(i.FileInfo)
+	return uid
+}
+
+func (i fileInfo) Gid() uint32 {
+	_, gid := fs.OwnerOf(i.FileInfo)
+	return gid
+}
 
 // ModTime stays within the 32 bits of SFTP, which would turn 1969 into 2106.
 func (i fileInfo) ModTime() time.Time {

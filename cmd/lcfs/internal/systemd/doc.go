@@ -11,6 +11,9 @@
 // Mount.Scope orders the process, and Mount.DropIn orders the mount unit of a line in /etc/fstab,
 // or a service that mounts. Start and Stop handle a server's service for 'lcfs cluster'.
 //
+// LoginMount handles a user's own unit. That unit needs no order: the user's manager belongs to the
+// sessions.
+//
 // The package uses systemd's commands and files only, because no D-Bus runs early in the boot. It
 // has no goroutines and no state.
 package systemd

@@ -60,10 +60,17 @@ func Start(ctx context.Context, unit string, restart bool) error {
 	if _, err := runSystemctl(ctx, verb, unit); err == nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if why, _ := runSystemctl(ctx, "show", "--property=StatusText", "--value", unit); why != "" {
-		return wire.RemoteError(lcfs.Other, why) // the server's own message
+	return explainFailedStart(ctx, unit)
+}
+
+// explainFailedStart returns the reason why a unit has not started. manager has the option that
+// chooses a user's manager, if any.
+func explainFailedStart(ctx context.Context, unit string, manager ...string) error {
+	if why, _ := runSystemctl(ctx, append(manager, "show", "--property=StatusText", "--value", unit)...); why != "" {
+		return wire.RemoteError(lcfs.Other, why) // the process's own message
 	}
-	return lcfs.WithRemedy(errors.New("the service has failed"), "see 'journalctl -u %s'", unit)
+	return lcfs.WithRemedy(errors.New("the service has failed"), "see 'journalctl %s %s'",
+		strings.Join(append(manager, "-u"), " "), unit)
 }
 
 // Stop disables a unit, and returns when its process has ended.
