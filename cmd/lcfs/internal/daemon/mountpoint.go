@@ -14,8 +14,8 @@ import (
 )
 
 // closedMode is the mode of a bare mount point that takes no files. A mount would hide them, and
-// they would not be encrypted.
-const closedMode = 0o500
+// they would not be encrypted. Nobody may enter it: rsync and tar would make it writable.
+const closedMode = 0o400
 
 var errTaken = errors.New("something is mounted there already")
 
@@ -53,16 +53,16 @@ func (b bareDir) unlock() {
 // where its user may write.
 func (b bareDir) allowWriting() (restore func() error) {
 	info, err := b.file.Stat()
-	if err != nil || !IsClosedDir(info) || b.file.Chmod(0o700) != nil { // fusermount3 reports the rest
+	if err != nil || !IsClosedDir(info) || b.file.Chmod(info.Mode()|0o700) != nil { // fusermount3 reports the rest
 		return func() error { return nil }
 	}
-	return func() error { return b.file.Chmod(closedMode) }
+	return func() error { return b.file.Chmod(info.Mode()) }
 }
 
-// IsClosedDir reports whether a directory is as CloseMountPoint leaves it, and needs no root.
+// IsClosedDir reports whether this user owns a directory, and may not write there.
 func IsClosedDir(info os.FileInfo) bool {
 	owner, _ := platform.OwnerOf(info)
-	return info.Mode().Perm() == closedMode && owner == os.Geteuid() && owner != 0
+	return info.Mode()&0o200 == 0 && owner == os.Geteuid() && owner != 0
 }
 
 // CloseMountPoint makes an empty directory refuse files while nothing is mounted there. Kind

@@ -126,6 +126,9 @@ func (s *Server) openAndMount(ctx context.Context, shelf holder.Shelf, point str
 	if err != nil {
 		return nil, explain(OpenVolume, err)
 	}
+	if s.cfg.BeforeMount != nil {
+		s.cfg.BeforeMount()
+	}
 	bare, err := lockMountPoint(point)
 	if err != nil {
 		return nil, explain(TakePlace, errors.Join(err, volume.Close(ctx)))

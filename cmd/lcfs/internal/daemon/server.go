@@ -48,6 +48,8 @@ type Config struct {
 	Made func()
 	// OnlyReads is called if a writable mount was requested, but this machine may only read.
 	OnlyReads func()
+	// BeforeMount, if not nil, is called when the volume is open, and the kernel is about to mount.
+	BeforeMount func()
 
 	Cluster *embedded.Cluster // the embedded cluster, which the server stops; nil if there is none
 	DataDir string            // Cluster's directory, by which other processes find this one

@@ -63,7 +63,9 @@ func (o *mountOptions) checkAndMount(cmd *cobra.Command, point string, mount fun
 			return err
 		}
 	}
-	warnOfHiddenFiles(cmd.ErrOrStderr(), o.point)
+	if !isPlaceOfPerson(o.identityDir, o.point) { // see prepareMountPoint
+		warnOfHiddenFiles(cmd.ErrOrStderr(), o.point)
+	}
 	o.Verbose, _ = cmd.Flags().GetBool("verbose")
 	o.HasTypedMaps = membership.HasTypedMaps(cmd)
 	switch {

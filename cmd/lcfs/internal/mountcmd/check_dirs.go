@@ -64,6 +64,8 @@ func makeMountPoint(path string) bool {
 	return filepath.IsAbs(path) && slices.Contains(parents, parent) && os.Mkdir(path, 0o755) == nil
 }
 
+var errMounted = errors.New("something is mounted there already")
+
 // resolveMountPoint checks that something can be mounted at path, and returns the path that the
 // kernel will show.
 func resolveMountPoint(ctx context.Context, path string) (string, error) {
@@ -100,11 +102,10 @@ func resolveMountPoint(ctx context.Context, path string) (string, error) {
 		return bad(errors.New("the path is no text in UTF-8"), "choose another directory")
 	}
 	if slices.Contains(daemon.Places(), real) {
-		return bad(errors.New("something is mounted there already"),
-			"it is a volume of lcfs, so use it as it is, or unmount it first")
+		return bad(errMounted, "it is a volume of lcfs, so use it as it is, or unmount it first")
 	}
 	if daemon.Mounted(real) {
-		return bad(errors.New("something is mounted there already"), "unmount it first, or choose another directory")
+		return bad(errMounted, "unmount it first, or choose another directory")
 	}
 	return real, nil
 }

@@ -1,7 +1,6 @@
 package mountcmd
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -34,7 +33,7 @@ func (o *mountOptions) refuseNewVolume(cmd *cobra.Command) error {
 	// package embedded refuses a directory that has only a part of a volume
 	isNew := !hasMaster && !embedded.Exists(o.dataDir) && !chunkserver.Exists(embedded.Disk(o.dataDir))
 	if isNew && isAtLogin() {
-		return cli.Fail("mount at "+o.point, errors.New("this user has no key of a volume that belongs there"),
+		return cli.Fail("mount at "+o.point, errNoKeyAtLogin,
 			"join with "+cli.QuoteCommand("lcfs mount --join -", o.point)+", or run "+quoteUnitCommand("disable", o.point))
 	}
 	if isNew {

@@ -149,12 +149,10 @@ func (o *mountOptions) runWorker(cmd *cobra.Command, point string) error {
 	case o.readyFD > 0:
 		err = serveForStarter(cmd, link, o.readyFD)
 	default:
-		isChecked := false
 		err = o.checkAndMount(cmd, point, func() error {
-			isChecked = true
 			return serveFirstMount(cmd, link, o.mountSettings, o.passphrase.OpenKey, nil)
 		})
-		err = endHopelessTries(err, isChecked)
+		err = endHopelessTries(err)
 	}
 	link.End() // not deferred: after a panic the mount needs a successor
 	return err

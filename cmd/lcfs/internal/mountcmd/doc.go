@@ -16,7 +16,7 @@
 //
 // A person's join mounts through the user's unit, which each login starts again (login.go). The
 // worker closes a person's bare mount point before it asks a server, so no file lands there while
-// the unit waits for the network (owners.go).
+// the unit waits for the network. It moves aside files that have got there anyway (owners.go).
 //
 // A mount creates no volume where the user probably means an existing one (check_new.go):
 //

@@ -78,8 +78,12 @@ func findOptionForUnit(cmd *cobra.Command, needless ...string) string {
 func (o *mountOptions) enableLoginUnit(ctx context.Context) error {
 	unit := systemd.LoginMount(o.point)
 	err := unit.Start(ctx)
+	if err != nil && os.Getenv("XDG_CONFIG_HOME") != "" {
+		err = fmt.Errorf("the service may lack this shell's XDG_CONFIG_HOME, see environment.d(5) (%s)", cli.Reason(err))
+	}
 	if err == nil {
-		if p, _, missing := daemon.Serving(ctx, o.point); missing != nil || !isSameDir(p.IdentityDir, o.personsKey.Dir) {
+		p, _, missing := daemon.Serving(ctx, o.point)
+		if missing != nil || !isSameDir(p.IdentityDir, o.personsKey.Dir) {
 			err = errors.New("the service has not mounted this volume here")
 		}
 	}
@@ -110,16 +114,20 @@ func (o *mountOptions) startLoginUnit(cmd *cobra.Command) error {
 	return nil
 }
 
-// endHopelessTries gives an error the status after which the user's unit does not start again, if
-// only the user can remove its cause. isChecked says that the checks have passed.
-func endHopelessTries(err error, isChecked bool) error {
+// errNoKeyAtLogin refuses the user's unit a new volume.
+var errNoKeyAtLogin = errors.New("this user has no key of a volume that belongs there")
+
+// endHopelessTries gives an error the status after which the user's unit does not start again. The
+// unit needs a key that works, and must not take the place of another mount. Any other cause may
+// end by itself, as when a disk comes late.
+func endHopelessTries(err error) error {
 	f, isFailure := errors.AsType[*cli.Failure](err)
 	if !isFailure || !isAtLogin() {
 		return err
 	}
-	kind := lcfs.KindOf(err)
-	isShutOut := (kind == lcfs.Unauthenticated && wire.FromMaster(err)) || errors.Is(err, fs.ErrNoSlot)
-	if isShutOut || (!isChecked && kind != lcfs.Unavailable) {
+	isShutOut := lcfs.KindOf(err) == lcfs.Unauthenticated && wire.FromMaster(err)
+	lacksKey := errors.Is(err, errNoKeyAtLogin) || errors.Is(err, fs.ErrNoSlot)
+	if isShutOut || lacksKey || errors.Is(err, errMounted) {
 		f.Status = cli.ExitLeft
 	}
 	return err

@@ -418,8 +418,9 @@ func (w *worker) daemonConfig(cluster *embedded.Cluster, m *membership.Membershi
 					"unmount, mount the disk, and mount again.", old, w.dataDir)
 			}
 		},
-		OnlyReads: func() { w.say("This machine may only read the volume: it is mounted read-only") },
-		Explain:   func(ctx context.Context, f daemon.Failure) error { return w.explainFailure(ctx, m, f) }}
+		BeforeMount: func() { w.prepareMountPoint(m) },
+		OnlyReads:   func() { w.say("This machine may only read the volume: it is mounted read-only") },
+		Explain:     func(ctx context.Context, f daemon.Failure) error { return w.explainFailure(ctx, m, f) }}
 	if cluster != nil {
 		c.Volume.Masters, c.Volume.Network = []string{cluster.Addr()}, cluster.Network()
 		c.Volume.SyncLog = cluster.SyncLog()
