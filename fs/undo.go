@@ -73,7 +73,7 @@ func (v *Volume) prepareUndo(ctx context.Context, q undoplan.Request, infos []Sn
 	err error) {
 	cfg = undo.Config{Edits: v.newEditReader(), Top: v.top, Whole: v.top == v.RootIno(), Path: string(q.Path),
 		Now: q.Now, Open: v.openTree, PlanSearch: v.planSearch, FindDirs: v.findDirs,
-		CheckNames: v.snapshots.CheckNames, SameContent: v.hasSameContent}
+		CheckNames: v.snapshots.CheckNames, SameContent: v.hasSameContent, IsPerson: v.cfg.IsPerson}
 	if cfg.Machines, err = cfg.Edits.ListMachines(ctx); err != nil {
 		return cfg, err
 	}

@@ -137,11 +137,23 @@ func (p *planner) planPermissions(at place, e entry) {
 		p.addConflict(at, e.isDir, nil).Reason = noOldPermissions
 	case p.grantsPrivileges(old.inodeAt) && !p.hasContentOf(e.ino, old.inodeAt):
 		p.addConflict(at, false, nil).Reason = "its old privileges belong to other content"
+	case p.needsRoot(e.ino, old): // half a step would count as a later change, and stop root's undo
+		p.addConflict(at, e.isDir, nil).Reason = "a person cannot set its old owner or mode; run this in a mount of root"
 	default:
 		p.addItem(undoplan.GetsPermissions, at, e.isDir).Snapshot = old.file.Snapshot
 		p.addLostPermissions(at, e.isDir, old)
 		p.addPermitStep(at, old)
 	}
+}
+
+// needsRoot reports whether this mount is a person's, and cannot give a live inode old permissions.
+func (p *planner) needsRoot(ino lcfs.Ino, old permissions) bool {
+	was, is := p.readAttr(old.moment, old.ino), p.readAttr(p.present, ino)
+	if !p.IsPerson || is == nil {
+		return false
+	}
+	hasOtherOwner := was.UID != is.UID || was.GID != is.GID
+	return hasOtherOwner || (was.IsFile() && p.wantedMode(old)&0o6000 != 0)
 }
 
 // inheritsPermissions reports whether another machine has replaced a file whose permissions the

@@ -28,6 +28,7 @@ type Config struct {
 	Path     string   // below Top; it need not exist any more
 	Now      time.Time
 	Whole    bool // Top is the volume's root
+	IsPerson bool // the mount can set no owner, and no set-ID bit on a regular file
 
 	// In these functions, the snapshot 0 is the present. The planner keeps no result of Open, so
 	// that only the snapshots in use take memory.
