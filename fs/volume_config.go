@@ -86,8 +86,8 @@ func (c *Config) ownerMap() ops.Owners {
 	return ops.Owners{Users: c.MapUsers, Groups: c.MapGroups}
 }
 
-// processUser returns the ids of the user who runs this process. Windows has none, and gets 0: Linux
-// could not remove a file of the user -1.
+// processUser returns the ids of the user who runs this process. Windows has none, and gets 0:
+// Linux could not remove a file of the user -1.
 func processUser() Caller {
 	return Caller{UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(), 0))}
 }

@@ -35,6 +35,11 @@ func TestInvitation(t *testing.T) {
 	if _, err := ParseToken(text); !strings.Contains(lcfs.RemedyOf(err), "lcfs mount --join") {
 		t.Errorf("as a token: %v", err)
 	}
+	want.IsForPerson = true
+	text = strings.Replace(text, "lcfsinvite1-", "lcfsinvite2-", 1)
+	if got, err := ParseInvitation(text); err != nil || !reflect.DeepEqual(got, want) || want.String() != text {
+		t.Errorf("a person's invitation %s gives %+v, %v", want, got, err)
+	}
 	want.Token.VID = lcfs.VolumeID{} // the guest would make a volume
 	if _, err := ParseInvitation(want.String()); err == nil {
 		t.Error("an invitation needs no volume")

@@ -76,7 +76,7 @@ func TestTakeAway(t *testing.T) {
 	}
 	h.refused(t, 1, "key", "remove", "creator", "--mount", owner)
 	if said := h.run(t, "key", "remove", "laptop", s.Recipient, "--mount", owner); !strings.HasPrefix(said,
-		"laptop is out; this ends ") {
+		"laptop is removed; this ends ") { // the other keys have the same host
 		t.Errorf("it says %q", said)
 	}
 	select {

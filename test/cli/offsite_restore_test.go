@@ -96,7 +96,7 @@ func TestRestoreCopy(t *testing.T) {
 	newUser(t).typeWithCopies(t, `
 join() { local who=$1; shift; lcfs token create --role client "$@" | lcfs mount --join - --state-dir $who old; }
 for who in ann bob; do
-  lcfs $(join $who 2>&1 | grep -o 'key add age[^ ]* [0-9a-f]*') --label $who
+  lcfs $(LCFS_MAP_GROUP=$(id -g):7 join $who 2>&1 | grep -o 'key add age[^ ]* [0-9a-f]*') --label $who
 done
 as() { XDG_DATA_HOME=$PWD/none LCFS_STATE_DIR=$PWD/$1 "${@:2}"; }     # on another machine
 as ann lcfs mount old; lcfs umount old
@@ -123,7 +123,7 @@ grep second real/note; lcfs umount real
 
 : the real cluster is gone
 says 'takes its place' join ann --data-dir trial; lcfs umount old
-as ann lcfs mount old; cmp numbers old/more; lcfs umount old
+as ann lcfs mount old; cmp numbers old/more; test $(stat -c %g old/more) = 7; lcfs umount old
 fails 'no key' join bob --data-dir trial
 lcfs umount new
 

@@ -45,6 +45,9 @@ func (h held) pair(t *testing.T) (holder, worker int) {
 
 func socketsOf(pid int) []string {
 	found, _ := filepath.Glob(fmt.Sprint("/run/lcfs/", pid, "-*.sock"))
+	if len(found) == 0 { // the process of another user, in the home of newUser
+		found, _ = filepath.Glob(fmt.Sprint(os.TempDir(), "/lcfs-person-*/lcfs-*/", pid, "-*.sock"))
+	}
 	return found
 }
 

@@ -57,13 +57,6 @@ func checkMoveOut(t *testing.T, a *machine.Machine) {
 	a.Run(t, "cd /mnt/new; cmp nas/hard /mnt/nas/hard; test nas/hard -ef nas/plans/large; test ! -e .snapshots")
 }
 
-// inviteBob returns the invitation that a command on the creator has printed. The command waits.
-func inviteBob(t *testing.T, creator *machine.Machine) string {
-	t.Helper()
-	return creator.Run(t, `rm -f invitation; setsid lcfs key invite bob >invitation 2>/dev/null </dev/null &
-until grep lcfsinvite invitation 2>/dev/null; do kill -0 $!; sleep 0.1; done`)
-}
-
 // checkPersonLeaves gives Bob two keys. A second account stands for his other machine, which he
 // keeps mounted.
 func checkPersonLeaves(t *testing.T, p *typist) {
@@ -71,7 +64,7 @@ func checkPersonLeaves(t *testing.T, p *typist) {
 	laptop.ExpectsLoss = true
 	for _, account := range []string{"bob", "desktop"} {
 		laptop.Run(t, "useradd -m "+account+"; loginctl enable-linger "+account)
-		p.secret = inviteBob(t, a)
+		p.typeCommand("a", "", "lcfs key invite bob")
 		p.typeCommand("laptop", account, "lcfs mount --join - ~/team")
 	}
 	p.typeCommand("laptop", "bob", "echo farewell >~/team/farewell")

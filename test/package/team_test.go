@@ -42,8 +42,8 @@ func (p *typist) typeCommand(prompt, person, command string) string {
 	case strings.HasPrefix(command, "apt install"): // see lendPrograms
 	case command == "lcfs cluster create":
 		p.secret = m.Run(p.t, command)
-	case command == "lcfs key invite":
-		p.secret = m.Run(p.t, `rm -f invitation; setsid lcfs key invite >invitation 2>/dev/null </dev/null &
+	case strings.HasPrefix(command, "lcfs key invite"):
+		p.secret = m.Run(p.t, `rm -f invitation; setsid `+command+` >invitation 2>/dev/null </dev/null &
 until grep lcfsinvite invitation 2>/dev/null; do kill -0 $!; sleep 0.1; done`)
 	case hasSudo || prompt != "laptop":
 		return succeedsWith(p.t, m, "echo "+p.secret+" | "+command)
@@ -71,21 +71,23 @@ func lendPrograms(t *testing.T, m *machine.Machine) {
 }
 
 // TestTeam types the README's steps for three machines, and then the recipe for a shared directory.
-// One machine stands for the laptops of all five people.
+// One machine without users' services stands for the laptops of Bob and of five other users.
 func TestTeam(t *testing.T) {
 	all := freshMachines(t, "a", "b", "c", "laptop")
 	a, laptop := all[0], all[3]
 	p := &typist{t: t, machines: map[string]*machine.Machine{"a": a, "b": all[1], "c": all[2], "laptop": laptop}}
-	people := []string{"ann", "bob", "cem", "dora", "eve"}
+	people := []string{"ann", "ben", "cem", "dora", "eve"}
 	lendPrograms(t, a)
 	lendPrograms(t, laptop)
-	laptop.Run(t, "for name in "+strings.Join(people, " ")+" newcomer; do useradd -m $name; done")
+	laptop.Run(t, "for name in "+strings.Join(people, " ")+" bob newcomer; do useradd -m $name; done")
 	for _, c := range readCommands(t, "README.md", "Three machines") {
-		if said := p.typeCommand(c[1], "newcomer", c[2]); strings.Contains(said, "nowhere") {
+		if said := p.typeCommand(c[1], "bob", c[2]); strings.Contains(said, "nowhere") {
 			t.Errorf("%s says %s", c[2], said)
 		}
 	}
-	a.Run(t, "grep hello /mnt/team/public/hello.txt; rm -r /mnt/team/public")
+	a.Run(t, "grep hello /mnt/team/hello.txt; rm /mnt/team/hello.txt")
+	p.typeCommand("a", "", "lcfs key invite")
+	p.typeCommand("laptop", "newcomer", "lcfs mount --join - ~/team")
 	checkUnwritableMount(t, p)
 
 	for i, person := range people {
@@ -101,7 +103,7 @@ func TestTeam(t *testing.T) {
 		t.Errorf("the shared file has the lines of %q", got)
 	}
 	p.typeCommand("laptop", "newcomer", "! ls ~/team/plans")
-	for _, person := range append(people, "newcomer") {
+	for _, person := range append(people, "bob", "newcomer") {
 		p.typeCommand("laptop", person, "lcfs umount ~/team")
 	}
 	a.Run(t, "useradd -m admin; SUDO_USER=admin lcfs mount /home/admin/team; lcfs umount /home/admin/team")

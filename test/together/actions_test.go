@@ -63,6 +63,7 @@ var actions = []action{
 	{"rotate the key", 2, false, inAnyVolume((*rig).rotateKey)},
 	{"add and remove a key", 1, false, inAnyVolume((*rig).lendKey)},
 	{"invite a machine", 2, false, inAnyVolume((*rig).inviteMachine)},
+	{"invite a person", 2, false, inAnyVolume((*rig).invitePerson)},
 	{"let a key expire", 1, true, inAnyVolume((*rig).awaitExpiry)},
 	{"mount a subdirectory", 2, true, inAnyVolume((*rig).mountSubdirectory)},
 

@@ -54,6 +54,25 @@ func TestReusedLabel(t *testing.T) {
 	}
 }
 
+// TestPerson has a person with a removed key, two present ones, and a key from before the persons.
+func TestPerson(t *testing.T) {
+	ms := newMachines([]*wire.Machine{
+		{Id: 1, Label: "bob@pad", Host: "pad", Member: []byte{1}, Removed: true},
+		{Id: 2, Label: "bob@pad", Host: "pad", Member: []byte{2}}, {Id: 3, Label: "Bob@desk", Host: "desk"},
+		{Id: 4, Label: "bob", Host: "old"}, {Id: 5, Label: "bobby@pad", Host: "bob"},
+	})
+	for text, want := range map[string][]MachineID{" BOB\r\n": {1, 2, 3, 4}, "bob@desk": {3}, "bobby": {5}} {
+		if got, err := ms.Find(text); !slices.Equal(got, want) {
+			t.Errorf("%q gives %v, %v; want %v", text, got, err, want)
+		}
+	}
+	for id := MachineID(1); id <= 5; id++ {
+		if got, err := ms.Find(ms.Name(id)); !slices.Equal(got, []MachineID{id}) {
+			t.Errorf("machine %d is %q, which gives %v, %v", id, ms.Name(id), got, err)
+		}
+	}
+}
+
 // TestSilentMounts has three keys on one host.
 func TestSilentMounts(t *testing.T) {
 	ms := newMachines([]*wire.Machine{{Id: 1, Host: "a"}, {Id: 2, Host: "a"}, {Id: 3, Host: "a", Removed: true},

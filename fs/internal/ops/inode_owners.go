@@ -75,7 +75,7 @@ func (m IDMap) translate(id uint32, from, to func(IDPair) uint32) uint32 {
 type Owners struct {
 	Users, Groups IDMap
 	// Person, if not nil, appears as the owner of every inode, and the maps are empty. The volume
-	// gets no id of this machine. It also gets no set-ID bit on a regular file, which may be root's.
+	// gets no id of this machine, and no set-ID bit on a regular file, which may be root's.
 	Person *Caller
 }
 

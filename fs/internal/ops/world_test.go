@@ -29,6 +29,7 @@ var bg = context.Background()
 
 // world is a formatted volume on masters that are played.
 type world struct {
+	mounter ops.Caller // owns the lost+found of new mounts
 	*fakemaster.Master
 	id       *keys.Identity
 	changing sync.Mutex
@@ -123,7 +124,8 @@ func (w *world) mount(t testing.TB, jitter bool, change ...func(*metadata.Config
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	lost := losses.New()
-	m := &mount{conn: w.Connect(jitter), keeper: salvage.New(salvage.Config{Host: "host", Losses: lost, Log: log})}
+	m := &mount{conn: w.Connect(jitter),
+		keeper: salvage.New(salvage.Config{Host: "host", Losses: lost, Log: log, UID: w.mounter.UID, GID: w.mounter.GID})}
 	cfg := metadata.Config{Ring: w.ring, Root: w.root, Losses: lost, Keep: m.keeper, Log: log,
 		LogIndex: w.LogIndex}
 	for _, f := range change {

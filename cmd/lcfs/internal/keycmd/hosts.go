@@ -12,7 +12,8 @@ import (
 func listKeysOnSameHosts(kept []fs.Slot, gone ...fs.Slot) []fs.Slot {
 	found := []fs.Slot{}
 	for _, s := range kept {
-		if slices.ContainsFunc(gone, func(other fs.Slot) bool { return mayLieOnHostOf(s, other) || mayLieOnHostOf(other, s) }) {
+		sharesHost := func(other fs.Slot) bool { return mayLieOnHostOf(s, other) || mayLieOnHostOf(other, s) }
+		if slices.ContainsFunc(gone, sharesHost) {
 			found = append(found, s)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -23,6 +24,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/units"
 	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
@@ -59,7 +61,7 @@ The invitation is a secret while this command waits: its holder gets all files. 
 afterwards. Ctrl-C withdraws it.`,
 		Example: "  lcfs key invite bob\n  lcfs key invite eve --until 30d\n  lcfs key invite --label backup --read-only\n" +
 			"  lcfs key invite | ssh server lcfs mount --join - /mnt/team",
-		Args: cli.ArgsBetween(0, 1, "at most one PERSON"),
+		Args: checkInviteArgs,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) == 1 {
 				if v.person, err = cleanPerson(cmd, args[0]); err != nil {
@@ -75,13 +77,26 @@ afterwards. Ctrl-C withdraws it.`,
 	return cmd
 }
 
+// checkInviteArgs takes no PERSON that may be the rest of an option's value, as in "--label Ann
+// Smith" or "--projects own". A server would get a person's view, which ignores permissions.
+func checkInviteArgs(cmd *cobra.Command, args []string) error {
+	if len(args) == 1 {
+		_, isSwitch := units.ParseSwitch(args[0])
+		isTime := strings.IndexFunc(args[0], unicode.IsDigit) == 0
+		switch {
+		case cmd.Flags().Changed("label"):
+			return cli.ExactArgs(0, "no PERSON beside --label")(cmd, args)
+		case isSwitch || isTime || args[0] == "own":
+			return cli.ExactArgs(0, "no number or option's value as PERSON")(cmd, args)
+		}
+	}
+	return cli.ArgsBetween(0, 1, "at most one PERSON")(cmd, args)
+}
+
 func (v *inviter) inviteGuest(cmd *cobra.Command) error {
 	ctx := cmd.Context()
 	if err := v.checkFlags(cmd); err != nil {
 		return err
-	}
-	if len(v.labelFor(v.label)) > lcfs.MaxName {
-		return cli.UsageError(cmd, "PERSON@LABEL has more than %d bytes", lcfs.MaxName)
 	}
 	if err := v.openInvitation(ctx); err != nil {
 		return err
@@ -243,8 +258,21 @@ func (v *inviter) admitGuest(cmd *cobra.Command, g *wire.Guest) error {
 		return cli.Fail(inviting, err, "")
 	}
 	host := cmp.Or(status.CleanHost(g.Host), defaultLabel)
-	wanted := chooseFreeLabel(slots, v.labelFor(cmp.Or(v.label, host)))
-	switch old, is := findRecipient(slots, g.Recipient); {
+	wanted := cmp.Or(v.label, host)
+	if v.person != "" {
+		wanted = v.person + "@" + host
+	}
+	wanted = chooseFreeLabel(slots, wanted)
+	old, is := findRecipient(slots, g.Recipient)
+	// The guest has taken the person's view, so 'key remove PERSON' must find its key in any case.
+	if is && v.person != "" && keys.PersonOf(old.Label) == "" {
+		if err := v.process.RenameKey(cmd.Context(), v.request, g.Recipient, wanted); err != nil {
+			return cli.Fail("rename "+old.Label, err,
+				"run "+cli.QuoteCommand("lcfs key rename "+cli.QuoteForShell(old.Label), wanted))
+		}
+		old.Label = wanted
+	}
+	switch {
 	case !is:
 		v.label = wanted
 		if err := v.addKey(cmd.Context(), v.process, v.request, g.Recipient, g.Member); err != nil {
@@ -253,17 +281,10 @@ func (v *inviter) admitGuest(cmd *cobra.Command, g *wire.Guest) error {
 		cli.PrintSuccess(cmd, "The machine %s has joined; its key has the label %q%s", host, v.label,
 			describeUntil(v.until.at))
 	case !v.canKeep(old, g):
-		return cli.Fail(inviting, fmt.Errorf("the machine %s has the key %q already, which stays as it is", host, old.Label),
+		return cli.Fail(inviting, fmt.Errorf("the machine %s has the key %q already, which keeps its rights", host, old.Label),
 			"run "+cli.QuoteCommand("lcfs key remove", old.Label)+", and invite the machine again")
 	default:
 		v.label = old.Label
-		if v.person != "" && keys.PersonOf(old.Label) == "" {
-			if err := v.process.RenameKey(cmd.Context(), v.request, g.Recipient, wanted); err != nil {
-				return cli.Fail("rename "+old.Label, err, "run "+cli.QuoteCommand("lcfs key rename "+
-					cli.QuoteForShell(old.Label), wanted))
-			}
-			v.label = wanted
-		}
 		if !v.until.given {
 			v.until.at = old.Until
 		} else if err := v.addKey(cmd.Context(), v.process, v.request, g.Recipient, g.Member); err != nil {
@@ -280,14 +301,6 @@ func (v *inviter) admitGuest(cmd *cobra.Command, g *wire.Guest) error {
 		line["until"] = v.until.at
 	}
 	return json.NewEncoder(cmd.OutOrStdout()).Encode(line)
-}
-
-// labelFor returns the label of a guest's key, from the name of its machine.
-func (v *inviter) labelFor(machine string) string {
-	if v.person == "" {
-		return machine
-	}
-	return v.person + "@" + machine
 }
 
 // canKeep reports whether the key that a guest has already fits this invitation. Another person's

@@ -42,7 +42,7 @@ func keyRemoveCommand() *cobra.Command {
 		Long: `Removes machines or people from the volume. Their mounts end within seconds, and the cluster refuses
 the machines of those mounts, unless other members use the machines, too. PERSON stands for all labels PERSON@….
 LABEL is a label from 'lcfs key list', or the beginning of a recipient. The command names each remaining key of the same
-hosts: a machine is out only when it has none.
+hosts: a machine is out only when it has none. Each further volume has keys of its own.
 
 A removed member keeps the data that it has read, and the key to data that was sealed earlier. Use this, too, if a
 member's key has leaked: 'lcfs key rotate' does not shut that key out.` + rotationText,
@@ -109,7 +109,7 @@ func chooseSlotsToRemove(slots []fs.Slot, names []string) (gone []fs.Slot, err e
 // describeRemoval says that a machine is out only if none of the remaining keys is on its host.
 func describeRemoval(gone, remaining []fs.Slot, volume string) (text string) {
 	for _, s := range gone {
-		outcome := "is out"
+		outcome := "is out of this volume"
 		if len(listKeysOnSameHosts(remaining, s)) > 0 {
 			outcome = "is removed"
 		}

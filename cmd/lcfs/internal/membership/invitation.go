@@ -91,8 +91,8 @@ func joinAsGuest(ctx context.Context, dir, volume string, t pki.Token) (*Members
 // replaceRemovedKey gives this machine a new key if its old one no longer opens the volume. That
 // key may have been removed because it has leaked. It is put aside, not deleted.
 func (m *Membership) replaceRemovedKey(ctx context.Context) error {
-	if isAdmitted, err := m.isAdmitted(ctx); isAdmitted || err != nil {
-		return err
+	if isAdmitted, _ := m.isAdmitted(ctx); isAdmitted { // in doubt, a new key is safer
+		return nil
 	}
 	fresh, err := keys.NewIdentity()
 	if err != nil {
