@@ -2,6 +2,7 @@ package activity
 
 import (
 	"os"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,12 +61,13 @@ func TestWaitsCountWithinSample(t *testing.T) {
 		lasting.Clock.Start(nil)
 		lasting.Clock.NoteRival()
 		time.Sleep(time.Hour)
-		waiting := []Call{lasting, ending}
-		m := NewMonitor(func() []Call { return waiting })
+		var waiting atomic.Pointer[[]Call] // the monitor's timer reads it
+		waiting.Store(&[]Call{lasting, ending})
+		m := NewMonitor(func() []Call { return *waiting.Load() })
 		ticket := m.Request()
 		time.Sleep(sampleLength / 4)
 		m.Add(ending)
-		waiting = waiting[:1]
+		waiting.Store(&[]Call{lasting})
 		r := awaitReport(t, m, ticket, 0)
 		if len(r.Programs) != 2 || r.Total.Waits[top.Lease] != 1 || r.Total.Waits[top.Masters] != 0.25 {
 			t.Errorf("root sees %+v", r)
