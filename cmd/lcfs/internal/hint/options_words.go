@@ -128,7 +128,7 @@ var surplusAdvice = map[string]string{
 	"key rotate":      "'lcfs key rotate' alone changes the key for all machines, and 'lcfs key remove LABEL' takes one out",
 	"token create":    "write --role master, chunkserver or client, and --ttl TIME",
 	"key invite":      "give a PERSON, or else --label NAME for a machine; put words with spaces in quotes",
-	"key add":         "give a PERSON, or else --label NAME for a machine; put words with spaces in quotes",
+	"key add":         "name the machine with --label NAME",
 	"key show":        "'lcfs key list' shows the keys of all machines",
 	"project create":  "limits are options, as in 'lcfs project create DIR --quota 500G'",
 	"project set":     "limits are options, as in 'lcfs project set DIR --quota 500G'",
