@@ -502,7 +502,11 @@ func (s *Server) executeOrder(ctx context.Context, o *wire.Order) (*wire.Report,
 		if len(b.Erase.Salt) != 16 {
 			return r, lcfs.Errorf("erase", lcfs.Invalid, "a salt of %d bytes", len(b.Erase.Salt))
 		}
-		return r, s.store.Erase(lcfs.ChunkID(b.Erase.Chunk), lcfs.Salt(b.Erase.Salt), lcfs.Epoch(b.Erase.Epoch))
+		err := s.store.Erase(lcfs.ChunkID(b.Erase.Chunk), lcfs.Salt(b.Erase.Salt), lcfs.Epoch(b.Erase.Epoch))
+		if err == nil && b.Erase.EmptyTrash {
+			s.store.EmptyTrash(ctx)
+		}
+		return r, err
 	case *wire.Order_Quarantine:
 		q := b.Quarantine
 		s.store.Quarantine(lcfs.ChunkID(q.Chunk), lcfs.Epoch(q.Epoch))

@@ -201,6 +201,9 @@ func (s *Server) close() {
 // ID returns the server's name in the cluster.
 func (s *Server) ID() lcfs.ServerID { return s.id }
 
+// EmptyTrash deletes the files of erased replicas now, until ctx ends.
+func (s *Server) EmptyTrash(ctx context.Context) { s.store.EmptyTrash(ctx) }
+
 // Addr returns the HOST:PORT at which peers reach the data plane.
 func (s *Server) Addr() string {
 	host, port, _ := net.SplitHostPort(s.listener.Addr().String())

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"lcfs/chunkserver"
@@ -29,8 +30,9 @@ const (
 	// connection takes the port while the cluster is stopped.
 	quiet = "127.0.0.2:0"
 
-	addressFile = "address"       // HOST:PORT of the master
-	patience    = 3 * time.Second // how long Stop waits for closed chunks to be finalized
+	addressFile = "address"        // HOST:PORT of the master
+	patience    = 3 * time.Second  // how long Stop waits for closed chunks to be finalized
+	eraseLimit  = 10 * time.Second // how long Stop erases unused chunks
 )
 
 // Config configures an embedded cluster.
@@ -66,7 +68,8 @@ func Release(dir string) error {
 type Cluster struct {
 	lock    *os.File // holds the lock on the data directory
 	master  *master.Master
-	network client.Network // Config.Network, with Handoffs
+	server  atomic.Pointer[chunkserver.Server] // nil until it serves
+	network client.Network                     // Config.Network, with Handoffs
 	cancel  context.CancelCauseFunc
 	ctx     context.Context // ends with the cluster; its cause says why
 	parts   []chan struct{} // each is closed when its server has ended; in starting order
@@ -209,7 +212,7 @@ func (c *Cluster) startChunkserver(ctx context.Context, cfg Config) error {
 		}
 	}
 	return c.startServer(ctx, func(ready func()) error {
-		return chunkserver.Run(c.ctx, s, func(*chunkserver.Server) { ready() })
+		return chunkserver.Run(c.ctx, s, func(r *chunkserver.Server) { c.server.Store(r); ready() })
 	})
 }
 
@@ -279,7 +282,7 @@ func (c *Cluster) Err() error {
 
 // Stop stops the master and the chunkserver, and waits for them. First it waits briefly until the
 // chunks that mounts have closed are finalized, so that the chunk files are complete, and the last
-// changes have their snapshot.
+// changes have their snapshot. If all mounts have ended, it then erases the unused chunks.
 func (c *Cluster) Stop() error {
 	if c.master != nil && c.ctx.Err() == nil {
 		giveUp := time.AfterFunc(patience, func() { c.cancel(context.Canceled) })
@@ -290,6 +293,7 @@ func (c *Cluster) Stop() error {
 		time.Now().Before(end); {
 		time.Sleep(10 * time.Millisecond)
 	}
+	c.eraseUnused()
 	c.cancel(context.Canceled)
 	for _, ended := range c.parts {
 		<-ended
@@ -298,4 +302,17 @@ func (c *Cluster) Stop() error {
 		_ = disk.Unlock(c.lock)
 	}
 	return c.Err()
+}
+
+// eraseUnused frees the space that would otherwise come back only after a minute of the next run.
+func (c *Cluster) eraseUnused() {
+	server := c.server.Load()
+	if server == nil || c.ctx.Err() != nil || !c.master.Finished() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, eraseLimit)
+	defer cancel()
+	if c.master.EraseUnused(ctx) {
+		server.EmptyTrash(ctx)
+	}
 }

@@ -342,14 +342,33 @@ func (m *Master) Dismiss(id lcfs.ServerID) error {
 // TakeLastSnapshot keeps the changes of the running minute in a recent snapshot, if all mounts have
 // ended. A lone master needs that before it stops, as no other one leads in the next minute.
 func (m *Master) TakeLastSnapshot() {
-	l, hasMounts := m.leading.Load(), false
-	m.self.State.View(func(v *state.View) { hasMounts = len(v.Sessions()) > 0 })
-	if l == nil || hasMounts {
+	l := m.leadsWithoutMounts()
+	if l == nil {
 		return
 	}
 	if err := l.snapshots.TakeLastRecent(); err != nil {
 		m.log.Warn("the last changes get their snapshot only at the next start", "err", err)
 	}
+}
+
+// EraseUnused erases the unused chunks at once, if all mounts have ended, and reports whether they
+// have. A lone master does that before it stops.
+func (m *Master) EraseUnused(ctx context.Context) bool {
+	l := m.leadsWithoutMounts()
+	if l != nil {
+		l.replicas.EraseUnused(ctx)
+	}
+	return l != nil
+}
+
+// leadsWithoutMounts returns the leader if this master leads and no session is left, or else nil.
+func (m *Master) leadsWithoutMounts() (l *leader) {
+	m.self.State.View(func(v *state.View) {
+		if len(v.Sessions()) == 0 {
+			l = m.leading.Load()
+		}
+	})
+	return l
 }
 
 // Finished reports whether no closed chunk waits for its last bytes.

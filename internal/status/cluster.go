@@ -29,6 +29,7 @@ type Cluster struct {
 	Chunks       Chunks        `json:"chunks"`
 	Contents     *Contents     `json:"contents,omitempty"` // nil: unknown
 	Space        *Space        `json:"space,omitempty"`    // nil: unknown
+	Stored       *Stored       `json:"stored,omitempty"`   // nil: unknown
 	Repair       Repair        `json:"recopies"`
 	Balance      Balance       `json:"balance"`
 	Coding       Coding        `json:"coding"`

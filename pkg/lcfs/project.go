@@ -62,3 +62,10 @@ func (a Amount) Max(b Amount) Amount { return Amount{max(a.Bytes, b.Bytes), max(
 
 // Covers reports whether a has at least the bytes and the files of b.
 func (a Amount) Covers(b Amount) bool { return a.Bytes >= b.Bytes && a.Files >= b.Files }
+
+// StorageClass has the rules of a project that decide how often and how long a chunk is stored. So
+// bytes of different classes get different chunks.
+type StorageClass struct {
+	Replicas    uint8 // 0: the cluster's setting
+	NoSnapshots bool
+}

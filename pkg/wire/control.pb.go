@@ -4073,9 +4073,12 @@ func (x *OpenChunk) GetReplicas() uint32 {
 // Compact asks a mount to seal the live bytes of these chunks again in other chunks, so that these
 // can be erased.
 type Compact struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Chunks        []uint64               `protobuf:"varint,1,rep,packed,name=chunks,proto3" json:"chunks,omitempty"`
-	Windows       []*WindowRef           `protobuf:"bytes,2,rep,name=windows,proto3" json:"windows,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Chunks  []uint64               `protobuf:"varint,1,rep,packed,name=chunks,proto3" json:"chunks,omitempty"`
+	Windows []*WindowRef           `protobuf:"bytes,2,rep,name=windows,proto3" json:"windows,omitempty"`
+	// An upkeep.Rest. Without chunks: join the windows' small extents, as far as that pays. With chunks: 0 forbids
+	// to reseal other bytes than theirs.
+	Rest          uint32 `protobuf:"varint,3,opt,name=rest,proto3" json:"rest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4122,6 +4125,13 @@ func (x *Compact) GetWindows() []*WindowRef {
 		return x.Windows
 	}
 	return nil
+}
+
+func (x *Compact) GetRest() uint32 {
+	if x != nil {
+		return x.Rest
+	}
+	return 0
 }
 
 type CloseChunk struct {
@@ -4606,6 +4616,7 @@ type Reservation struct {
 	Unlimited     bool                   `protobuf:"varint,3,opt,name=unlimited,proto3" json:"unlimited,omitempty"`                                 // the number stands for the volume, for ever: it needs no reservation
 	Replicas      uint32                 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`                                   // for OpenChunk
 	MetadataLeft  *int64                 `protobuf:"varint,5,opt,name=metadata_left,json=metadataLeft,proto3,oneof" json:"metadata_left,omitempty"` // of the allowances, after all earlier commits; may be negative; missing: no limit
+	NoSnapshots   bool                   `protobuf:"varint,6,opt,name=no_snapshots,json=noSnapshots,proto3" json:"no_snapshots,omitempty"`          // snapshots leave the project out, so its bytes get chunks of their own
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4673,6 +4684,13 @@ func (x *Reservation) GetMetadataLeft() int64 {
 		return *x.MetadataLeft
 	}
 	return 0
+}
+
+func (x *Reservation) GetNoSnapshots() bool {
+	if x != nil {
+		return x.NoSnapshots
+	}
+	return false
 }
 
 // MakeRoom asks the leader to recall the reservations that compete with a project, and to free
@@ -4868,6 +4886,7 @@ type Ruling struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Projects      []uint64               `protobuf:"varint,1,rep,packed,name=projects,proto3" json:"projects,omitempty"`
 	Replicas      []uint32               `protobuf:"varint,2,rep,packed,name=replicas,proto3" json:"replicas,omitempty"`
+	NoSnapshots   []bool                 `protobuf:"varint,3,rep,packed,name=no_snapshots,json=noSnapshots,proto3" json:"no_snapshots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4912,6 +4931,13 @@ func (x *Ruling) GetProjects() []uint64 {
 func (x *Ruling) GetReplicas() []uint32 {
 	if x != nil {
 		return x.Replicas
+	}
+	return nil
+}
+
+func (x *Ruling) GetNoSnapshots() []bool {
+	if x != nil {
+		return x.NoSnapshots
 	}
 	return nil
 }
@@ -10261,6 +10287,7 @@ type Erase struct {
 	Chunk         uint64                 `protobuf:"varint,1,opt,name=chunk,proto3" json:"chunk,omitempty"`
 	Salt          []byte                 `protobuf:"bytes,2,opt,name=salt,proto3" json:"salt,omitempty"`
 	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	EmptyTrash    bool                   `protobuf:"varint,4,opt,name=empty_trash,json=emptyTrash,proto3" json:"empty_trash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10314,6 +10341,13 @@ func (x *Erase) GetEpoch() uint64 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *Erase) GetEmptyTrash() bool {
+	if x != nil {
+		return x.EmptyTrash
+	}
+	return false
 }
 
 // Quarantine takes a replica that the masters do not know out of use, and deletes nothing. Answered
@@ -15681,6 +15715,95 @@ func (x *ScrubProgress) GetMissing() uint64 {
 	return 0
 }
 
+type ReclaimRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReclaimRequest) Reset() {
+	*x = ReclaimRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[211]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReclaimRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReclaimRequest) ProtoMessage() {}
+
+func (x *ReclaimRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[211]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReclaimRequest.ProtoReflect.Descriptor instead.
+func (*ReclaimRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{211}
+}
+
+// ReclaimProgress comes every half second, and once more at the end.
+type ReclaimProgress struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	Done          bool                   `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReclaimProgress) Reset() {
+	*x = ReclaimProgress{}
+	mi := &file_pkg_wire_control_proto_msgTypes[212]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReclaimProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReclaimProgress) ProtoMessage() {}
+
+func (x *ReclaimProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[212]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReclaimProgress.ProtoReflect.Descriptor instead.
+func (*ReclaimProgress) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{212}
+}
+
+func (x *ReclaimProgress) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+func (x *ReclaimProgress) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
 // Tally counts the operations of programs on a mount. It is a tally.Sum; package tally numbers the
 // kinds and buckets.
 type Tally struct {
@@ -15696,7 +15819,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[211]
+	mi := &file_pkg_wire_control_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15708,7 +15831,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[211]
+	mi := &file_pkg_wire_control_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15721,7 +15844,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{211}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -15770,7 +15893,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[212]
+	mi := &file_pkg_wire_control_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15782,7 +15905,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[212]
+	mi := &file_pkg_wire_control_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15795,7 +15918,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{212}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -15832,7 +15955,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[213]
+	mi := &file_pkg_wire_control_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15844,7 +15967,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[213]
+	mi := &file_pkg_wire_control_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15857,7 +15980,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{213}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -15892,7 +16015,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[214]
+	mi := &file_pkg_wire_control_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15904,7 +16027,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[214]
+	mi := &file_pkg_wire_control_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15917,7 +16040,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{214}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -15955,7 +16078,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[215]
+	mi := &file_pkg_wire_control_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15967,7 +16090,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[215]
+	mi := &file_pkg_wire_control_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15980,7 +16103,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{215}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -16033,7 +16156,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[216]
+	mi := &file_pkg_wire_control_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16045,7 +16168,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[216]
+	mi := &file_pkg_wire_control_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16058,7 +16181,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{216}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{218}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -16076,7 +16199,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[217]
+	mi := &file_pkg_wire_control_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16088,7 +16211,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[217]
+	mi := &file_pkg_wire_control_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16101,7 +16224,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{217}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -16491,10 +16614,11 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x03vid\x18\x05 \x01(\fR\x03vid\x12\x14\n" +
 	"\x05avoid\x18\x06 \x03(\tR\x05avoid\x12\x18\n" +
 	"\acompact\x18\a \x01(\bR\acompact\x12\x1a\n" +
-	"\breplicas\x18\b \x01(\rR\breplicas\"O\n" +
+	"\breplicas\x18\b \x01(\rR\breplicas\"c\n" +
 	"\aCompact\x12\x16\n" +
 	"\x06chunks\x18\x01 \x03(\x04R\x06chunks\x12,\n" +
-	"\awindows\x18\x02 \x03(\v2\x12.lcfs.v1.WindowRefR\awindows\">\n" +
+	"\awindows\x18\x02 \x03(\v2\x12.lcfs.v1.WindowRefR\awindows\x12\x12\n" +
+	"\x04rest\x18\x03 \x01(\rR\x04rest\">\n" +
 	"\n" +
 	"CloseChunk\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x1a\n" +
@@ -16530,13 +16654,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04keep\x18\x02 \x01(\v2\x0f.lcfs.v1.AmountR\x04keep\x12#\n" +
 	"\x04need\x18\x03 \x01(\v2\x0f.lcfs.v1.AmountR\x04need\x12#\n" +
 	"\x04want\x18\x04 \x01(\v2\x0f.lcfs.v1.AmountR\x04want\x12\x1a\n" +
-	"\boverdraw\x18\x05 \x01(\bR\boverdraw\"\xc0\x01\n" +
+	"\boverdraw\x18\x05 \x01(\bR\boverdraw\"\xe3\x01\n" +
 	"\vReservation\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.lcfs.v1.AmountR\x04held\x12\x16\n" +
 	"\x06others\x18\x02 \x01(\bR\x06others\x12\x1c\n" +
 	"\tunlimited\x18\x03 \x01(\bR\tunlimited\x12\x1a\n" +
 	"\breplicas\x18\x04 \x01(\rR\breplicas\x12(\n" +
-	"\rmetadata_left\x18\x05 \x01(\x03H\x00R\fmetadataLeft\x88\x01\x01B\x10\n" +
+	"\rmetadata_left\x18\x05 \x01(\x03H\x00R\fmetadataLeft\x88\x01\x01\x12!\n" +
+	"\fno_snapshots\x18\x06 \x01(\bR\vnoSnapshotsB\x10\n" +
 	"\x0e_metadata_left\"<\n" +
 	"\bMakeRoom\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\x04R\aproject\x12\x16\n" +
@@ -16548,10 +16673,11 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aproject\x18\x01 \x01(\x04R\aproject\"(\n" +
 	"\n" +
 	"FindRuling\x12\x1a\n" +
-	"\bprojects\x18\x01 \x03(\x04R\bprojects\"@\n" +
+	"\bprojects\x18\x01 \x03(\x04R\bprojects\"c\n" +
 	"\x06Ruling\x12\x1a\n" +
 	"\bprojects\x18\x01 \x03(\x04R\bprojects\x12\x1a\n" +
-	"\breplicas\x18\x02 \x03(\rR\breplicas\"$\n" +
+	"\breplicas\x18\x02 \x03(\rR\breplicas\x12!\n" +
+	"\fno_snapshots\x18\x03 \x03(\bR\vnoSnapshots\"$\n" +
 	"\fListProjects\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"2\n" +
 	"\bProjects\x12\x12\n" +
@@ -16957,11 +17083,13 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06length\x18\x04 \x01(\rR\x06length\x12\x12\n" +
 	"\x04root\x18\x05 \x01(\fR\x04root\x12\x19\n" +
 	"\bredo_off\x18\x06 \x01(\rR\aredoOff\x12\x12\n" +
-	"\x04redo\x18\a \x01(\fR\x04redo\"G\n" +
+	"\x04redo\x18\a \x01(\fR\x04redo\"h\n" +
 	"\x05Erase\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x12\n" +
 	"\x04salt\x18\x02 \x01(\fR\x04salt\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\"8\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x1f\n" +
+	"\vempty_trash\x18\x04 \x01(\bR\n" +
+	"emptyTrash\"8\n" +
 	"\n" +
 	"Quarantine\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x14\n" +
@@ -17374,7 +17502,11 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\adamaged\x18\x04 \x01(\x04R\adamaged\x12 \n" +
 	"\vunreachable\x18\x05 \x01(\x04R\vunreachable\x12\x12\n" +
 	"\x04done\x18\x06 \x01(\bR\x04done\x12\x18\n" +
-	"\amissing\x18\a \x01(\x04R\amissing\"\xa1\x01\n" +
+	"\amissing\x18\a \x01(\x04R\amissing\"\x10\n" +
+	"\x0eReclaimRequest\"9\n" +
+	"\x0fReclaimProgress\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done\"\xa1\x01\n" +
 	"\x05Tally\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x04R\x04read\x12\x18\n" +
 	"\awritten\x18\x02 \x01(\x04R\awritten\x12\x16\n" +
@@ -17417,7 +17549,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aSession\x12(\n" +
 	"\x06Stream\x12\v.lcfs.v1.Up\x1a\r.lcfs.v1.Down(\x010\x0128\n" +
 	"\aControl\x12-\n" +
-	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\x8e\x16\n" +
+	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xce\x16\n" +
 	"\x05Admin\x126\n" +
 	"\x06Status\x12\x16.lcfs.v1.StatusRequest\x1a\x14.lcfs.v1.StatusReply\x12E\n" +
 	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12H\n" +
@@ -17447,7 +17579,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tEndBackup\x12\x19.lcfs.v1.EndBackupRequest\x1a\x17.lcfs.v1.EndBackupReply\x128\n" +
 	"\x05Drain\x12\x15.lcfs.v1.DrainRequest\x1a\x16.lcfs.v1.DrainProgress0\x01\x126\n" +
 	"\x06Remove\x12\x16.lcfs.v1.RemoveRequest\x1a\x14.lcfs.v1.RemoveReply\x128\n" +
-	"\x05Scrub\x12\x15.lcfs.v1.ScrubRequest\x1a\x16.lcfs.v1.ScrubProgress0\x01\x12F\n" +
+	"\x05Scrub\x12\x15.lcfs.v1.ScrubRequest\x1a\x16.lcfs.v1.ScrubProgress0\x01\x12>\n" +
+	"\aReclaim\x12\x17.lcfs.v1.ReclaimRequest\x1a\x18.lcfs.v1.ReclaimProgress0\x01\x12F\n" +
 	"\x0eListLostChunks\x12\x1a.lcfs.v1.LostChunksRequest\x1a\x18.lcfs.v1.LostChunksReply\x12@\n" +
 	"\vRefillChunk\x12\x16.lcfs.v1.RefillRequest\x1a\x17.lcfs.v1.RefillProgress0\x01\x12D\n" +
 	"\rConfirmRefill\x12\x16.lcfs.v1.RefillRequest\x1a\x1b.lcfs.v1.ConfirmRefillReply\x12Y\n" +
@@ -17478,7 +17611,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 226)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 228)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -17692,21 +17825,23 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*ConfirmRefillReply)(nil),       // 209: lcfs.v1.ConfirmRefillReply
 	(*ScrubRequest)(nil),             // 210: lcfs.v1.ScrubRequest
 	(*ScrubProgress)(nil),            // 211: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 212: lcfs.v1.Tally
-	(*Operations)(nil),               // 213: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 214: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 215: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 216: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 217: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 218: lcfs.v1.DashboardReply
-	nil,                              // 219: lcfs.v1.Edits.ForgottenEntry
-	nil,                              // 220: lcfs.v1.RetentionChange.ScheduleEntry
-	nil,                              // 221: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 222: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
-	nil,                              // 223: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 224: lcfs.v1.LineageReply.BackupIndexEntry
-	nil,                              // 225: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 226: lcfs.v1.SetReply.ValuesEntry
+	(*ReclaimRequest)(nil),           // 212: lcfs.v1.ReclaimRequest
+	(*ReclaimProgress)(nil),          // 213: lcfs.v1.ReclaimProgress
+	(*Tally)(nil),                    // 214: lcfs.v1.Tally
+	(*Operations)(nil),               // 215: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 216: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 217: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 218: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 219: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 220: lcfs.v1.DashboardReply
+	nil,                              // 221: lcfs.v1.Edits.ForgottenEntry
+	nil,                              // 222: lcfs.v1.RetentionChange.ScheduleEntry
+	nil,                              // 223: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 224: lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	nil,                              // 225: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 226: lcfs.v1.LineageReply.BackupIndexEntry
+	nil,                              // 227: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 228: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -17776,7 +17911,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	11,  // 64: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
 	101, // 65: lcfs.v1.Hello.doubtful_locks:type_name -> lcfs.v1.Lock
 	104, // 66: lcfs.v1.Welcome.regained:type_name -> lcfs.v1.LockLease
-	212, // 67: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	214, // 67: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	15,  // 68: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	14,  // 69: lcfs.v1.KeepAlive.stopped:type_name -> lcfs.v1.Program
 	21,  // 70: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
@@ -17811,7 +17946,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	58,  // 99: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
 	66,  // 100: lcfs.v1.FoundNames.names:type_name -> lcfs.v1.FoundName
 	70,  // 101: lcfs.v1.Edits.rows:type_name -> lcfs.v1.EditRow
-	219, // 102: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
+	221, // 102: lcfs.v1.Edits.forgotten:type_name -> lcfs.v1.Edits.ForgottenEntry
 	69,  // 103: lcfs.v1.Edits.writers:type_name -> lcfs.v1.Writer
 	71,  // 104: lcfs.v1.EditRow.edits:type_name -> lcfs.v1.Edit
 	76,  // 105: lcfs.v1.Machines.machines:type_name -> lcfs.v1.Machine
@@ -17867,17 +18002,17 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	133, // 155: lcfs.v1.ShareNoteRequest.note:type_name -> lcfs.v1.Note
 	133, // 156: lcfs.v1.ShareNoteReply.notes:type_name -> lcfs.v1.Note
 	135, // 157: lcfs.v1.ListSnapshotsRequest.change:type_name -> lcfs.v1.RetentionChange
-	220, // 158: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
+	222, // 158: lcfs.v1.RetentionChange.schedule:type_name -> lcfs.v1.RetentionChange.ScheduleEntry
 	88,  // 159: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	221, // 160: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	222, // 161: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
+	223, // 160: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	224, // 161: lcfs.v1.ListSnapshotsReply.schedule_before_off:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleBeforeOffEntry
 	91,  // 162: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	223, // 163: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	225, // 163: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
 	144, // 164: lcfs.v1.RecordOffsiteRequest.outcome:type_name -> lcfs.v1.OffsiteOutcome
 	145, // 165: lcfs.v1.RecordOffsiteRequest.check:type_name -> lcfs.v1.OffsiteLosses
 	145, // 166: lcfs.v1.OffsiteOutcome.losses:type_name -> lcfs.v1.OffsiteLosses
 	146, // 167: lcfs.v1.RecordOffsiteReply.disks:type_name -> lcfs.v1.OffsiteDisk
-	224, // 168: lcfs.v1.LineageReply.backup_index:type_name -> lcfs.v1.LineageReply.BackupIndexEntry
+	226, // 168: lcfs.v1.LineageReply.backup_index:type_name -> lcfs.v1.LineageReply.BackupIndexEntry
 	27,  // 169: lcfs.v1.StatePart.chunks:type_name -> lcfs.v1.ChunkRow
 	27,  // 170: lcfs.v1.ListChunksReply.chunks:type_name -> lcfs.v1.ChunkRow
 	27,  // 171: lcfs.v1.LocateChunkReply.row:type_name -> lcfs.v1.ChunkRow
@@ -17888,14 +18023,14 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	183, // 176: lcfs.v1.ListTokensReply.tokens:type_name -> lcfs.v1.ListedToken
 	186, // 177: lcfs.v1.InviterReply.guest:type_name -> lcfs.v1.Guest
 	186, // 178: lcfs.v1.GuestRequest.guest:type_name -> lcfs.v1.Guest
-	225, // 179: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	226, // 180: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	227, // 179: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	228, // 180: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
 	206, // 181: lcfs.v1.LostChunksReply.chunks:type_name -> lcfs.v1.LostChunk
 	205, // 182: lcfs.v1.LostChunksReply.room:type_name -> lcfs.v1.RefillRoom
 	27,  // 183: lcfs.v1.RefillProgress.row:type_name -> lcfs.v1.ChunkRow
 	94,  // 184: lcfs.v1.RefillProgress.servers:type_name -> lcfs.v1.Servers
-	213, // 185: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	216, // 186: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	215, // 185: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	218, // 186: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
 	1,   // 187: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
 	2,   // 188: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
 	6,   // 189: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
@@ -17927,69 +18062,71 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	197, // 215: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
 	199, // 216: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
 	210, // 217: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	203, // 218: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
-	207, // 219: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
-	207, // 220: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
-	201, // 221: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	134, // 222: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	137, // 223: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	139, // 224: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	141, // 225: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	217, // 226: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	143, // 227: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
-	148, // 228: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	152, // 229: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	150, // 230: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
-	214, // 231: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	131, // 232: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
-	5,   // 233: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 234: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 235: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 236: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	116, // 237: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	167, // 238: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	169, // 239: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	180, // 240: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	180, // 241: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
-	182, // 242: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
-	171, // 243: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
-	173, // 244: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
-	175, // 245: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
-	177, // 246: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
-	185, // 247: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
-	185, // 248: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
-	185, // 249: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
-	188, // 250: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
-	155, // 251: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
-	157, // 252: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
-	159, // 253: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
-	161, // 254: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
-	163, // 255: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
-	165, // 256: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
-	190, // 257: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	192, // 258: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	194, // 259: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
-	196, // 260: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
-	198, // 261: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	200, // 262: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	211, // 263: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	204, // 264: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
-	208, // 265: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
-	209, // 266: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
-	202, // 267: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	136, // 268: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	138, // 269: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	140, // 270: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	142, // 271: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	218, // 272: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	147, // 273: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
-	149, // 274: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	153, // 275: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	151, // 276: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
-	215, // 277: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	132, // 278: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
-	233, // [233:279] is the sub-list for method output_type
-	187, // [187:233] is the sub-list for method input_type
+	212, // 218: lcfs.v1.Admin.Reclaim:input_type -> lcfs.v1.ReclaimRequest
+	203, // 219: lcfs.v1.Admin.ListLostChunks:input_type -> lcfs.v1.LostChunksRequest
+	207, // 220: lcfs.v1.Admin.RefillChunk:input_type -> lcfs.v1.RefillRequest
+	207, // 221: lcfs.v1.Admin.ConfirmRefill:input_type -> lcfs.v1.RefillRequest
+	201, // 222: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	134, // 223: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	137, // 224: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	139, // 225: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	141, // 226: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	219, // 227: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	143, // 228: lcfs.v1.Admin.RecordOffsite:input_type -> lcfs.v1.RecordOffsiteRequest
+	148, // 229: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	152, // 230: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	150, // 231: lcfs.v1.Admin.GetLineage:input_type -> lcfs.v1.LineageRequest
+	216, // 232: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	131, // 233: lcfs.v1.Admin.ShareNote:input_type -> lcfs.v1.ShareNoteRequest
+	5,   // 234: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 235: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 236: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 237: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	116, // 238: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	167, // 239: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	169, // 240: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	180, // 241: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	180, // 242: lcfs.v1.Admin.RevokeToken:output_type -> lcfs.v1.RevokeTokensReply
+	182, // 243: lcfs.v1.Admin.ListTokens:output_type -> lcfs.v1.ListTokensReply
+	171, // 244: lcfs.v1.Admin.CreateVolume:output_type -> lcfs.v1.CreateVolumeReply
+	173, // 245: lcfs.v1.Admin.SetVolume:output_type -> lcfs.v1.SetVolumeReply
+	175, // 246: lcfs.v1.Admin.SuspendVolume:output_type -> lcfs.v1.SuspendVolumeReply
+	177, // 247: lcfs.v1.Admin.DestroyVolume:output_type -> lcfs.v1.DestroyVolumeProgress
+	185, // 248: lcfs.v1.Admin.OpenInvitation:output_type -> lcfs.v1.InviterReply
+	185, // 249: lcfs.v1.Admin.AwaitGuest:output_type -> lcfs.v1.InviterReply
+	185, // 250: lcfs.v1.Admin.CloseInvitation:output_type -> lcfs.v1.InviterReply
+	188, // 251: lcfs.v1.Admin.AnswerInvitation:output_type -> lcfs.v1.GuestReply
+	155, // 252: lcfs.v1.Admin.IdentifyCluster:output_type -> lcfs.v1.IdentifyClusterReply
+	157, // 253: lcfs.v1.Admin.LockOffsite:output_type -> lcfs.v1.OffsiteLock
+	159, // 254: lcfs.v1.Admin.ScanState:output_type -> lcfs.v1.StatePart
+	161, // 255: lcfs.v1.Admin.HoldOffsite:output_type -> lcfs.v1.HoldOffsiteReply
+	163, // 256: lcfs.v1.Admin.ListChunks:output_type -> lcfs.v1.ListChunksReply
+	165, // 257: lcfs.v1.Admin.LocateChunk:output_type -> lcfs.v1.LocateChunkReply
+	190, // 258: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	192, // 259: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	194, // 260: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	196, // 261: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	198, // 262: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	200, // 263: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	211, // 264: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	213, // 265: lcfs.v1.Admin.Reclaim:output_type -> lcfs.v1.ReclaimProgress
+	204, // 266: lcfs.v1.Admin.ListLostChunks:output_type -> lcfs.v1.LostChunksReply
+	208, // 267: lcfs.v1.Admin.RefillChunk:output_type -> lcfs.v1.RefillProgress
+	209, // 268: lcfs.v1.Admin.ConfirmRefill:output_type -> lcfs.v1.ConfirmRefillReply
+	202, // 269: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	136, // 270: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	138, // 271: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	140, // 272: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	142, // 273: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	220, // 274: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	147, // 275: lcfs.v1.Admin.RecordOffsite:output_type -> lcfs.v1.RecordOffsiteReply
+	149, // 276: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	153, // 277: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	151, // 278: lcfs.v1.Admin.GetLineage:output_type -> lcfs.v1.LineageReply
+	217, // 279: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	132, // 280: lcfs.v1.Admin.ShareNote:output_type -> lcfs.v1.ShareNoteReply
+	234, // [234:281] is the sub-list for method output_type
+	187, // [187:234] is the sub-list for method input_type
 	187, // [187:187] is the sub-list for extension type_name
 	187, // [187:187] is the sub-list for extension extendee
 	0,   // [0:187] is the sub-list for field type_name
@@ -18121,7 +18258,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   226,
+			NumMessages:   228,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -431,6 +431,7 @@ const (
 	Admin_Drain_FullMethodName             = "/lcfs.v1.Admin/Drain"
 	Admin_Remove_FullMethodName            = "/lcfs.v1.Admin/Remove"
 	Admin_Scrub_FullMethodName             = "/lcfs.v1.Admin/Scrub"
+	Admin_Reclaim_FullMethodName           = "/lcfs.v1.Admin/Reclaim"
 	Admin_ListLostChunks_FullMethodName    = "/lcfs.v1.Admin/ListLostChunks"
 	Admin_RefillChunk_FullMethodName       = "/lcfs.v1.Admin/RefillChunk"
 	Admin_ConfirmRefill_FullMethodName     = "/lcfs.v1.Admin/ConfirmRefill"
@@ -483,6 +484,7 @@ type AdminClient interface {
 	// removes a server without draining, or shuts a client out
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*RemoveReply, error)
 	Scrub(ctx context.Context, in *ScrubRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ScrubProgress], error)
+	Reclaim(ctx context.Context, in *ReclaimRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReclaimProgress], error)
 	// The next three calls serve 'lcfs offsite fetch'.
 	ListLostChunks(ctx context.Context, in *LostChunksRequest, opts ...grpc.CallOption) (*LostChunksReply, error)
 	RefillChunk(ctx context.Context, in *RefillRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RefillProgress], error)
@@ -824,6 +826,25 @@ func (c *adminClient) Scrub(ctx context.Context, in *ScrubRequest, opts ...grpc.
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Admin_ScrubClient = grpc.ServerStreamingClient[ScrubProgress]
 
+func (c *adminClient) Reclaim(ctx context.Context, in *ReclaimRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReclaimProgress], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[6], Admin_Reclaim_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReclaimRequest, ReclaimProgress]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_ReclaimClient = grpc.ServerStreamingClient[ReclaimProgress]
+
 func (c *adminClient) ListLostChunks(ctx context.Context, in *LostChunksRequest, opts ...grpc.CallOption) (*LostChunksReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LostChunksReply)
@@ -836,7 +857,7 @@ func (c *adminClient) ListLostChunks(ctx context.Context, in *LostChunksRequest,
 
 func (c *adminClient) RefillChunk(ctx context.Context, in *RefillRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RefillProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[6], Admin_RefillChunk_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[7], Admin_RefillChunk_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -865,7 +886,7 @@ func (c *adminClient) ConfirmRefill(ctx context.Context, in *RefillRequest, opts
 
 func (c *adminClient) ReplaceAuthority(ctx context.Context, in *ReplaceAuthorityRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReplaceAuthorityProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[7], Admin_ReplaceAuthority_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[8], Admin_ReplaceAuthority_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1027,6 +1048,7 @@ type AdminServer interface {
 	// removes a server without draining, or shuts a client out
 	Remove(context.Context, *RemoveRequest) (*RemoveReply, error)
 	Scrub(*ScrubRequest, grpc.ServerStreamingServer[ScrubProgress]) error
+	Reclaim(*ReclaimRequest, grpc.ServerStreamingServer[ReclaimProgress]) error
 	// The next three calls serve 'lcfs offsite fetch'.
 	ListLostChunks(context.Context, *LostChunksRequest) (*LostChunksReply, error)
 	RefillChunk(*RefillRequest, grpc.ServerStreamingServer[RefillProgress]) error
@@ -1131,6 +1153,9 @@ func (UnimplementedAdminServer) Remove(context.Context, *RemoveRequest) (*Remove
 }
 func (UnimplementedAdminServer) Scrub(*ScrubRequest, grpc.ServerStreamingServer[ScrubProgress]) error {
 	return status.Error(codes.Unimplemented, "method Scrub not implemented")
+}
+func (UnimplementedAdminServer) Reclaim(*ReclaimRequest, grpc.ServerStreamingServer[ReclaimProgress]) error {
+	return status.Error(codes.Unimplemented, "method Reclaim not implemented")
 }
 func (UnimplementedAdminServer) ListLostChunks(context.Context, *LostChunksRequest) (*LostChunksReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListLostChunks not implemented")
@@ -1624,6 +1649,17 @@ func _Admin_Scrub_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Admin_ScrubServer = grpc.ServerStreamingServer[ScrubProgress]
 
+func _Admin_Reclaim_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ReclaimRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServer).Reclaim(m, &grpc.GenericServerStream[ReclaimRequest, ReclaimProgress]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_ReclaimServer = grpc.ServerStreamingServer[ReclaimProgress]
+
 func _Admin_ListLostChunks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LostChunksRequest)
 	if err := dec(in); err != nil {
@@ -2049,6 +2085,11 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Scrub",
 			Handler:       _Admin_Scrub_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "Reclaim",
+			Handler:       _Admin_Reclaim_Handler,
 			ServerStreams: true,
 		},
 		{

@@ -77,6 +77,7 @@ var actions = []action{
 	{"check the health", 2, false, inAnyVolume((*rig).sampleHealth)},
 	{"call for help", 1, true, (*rig).callForHelp},
 	{"name a missing mail program", 1, true, (*rig).nameMissingProgram},
+	{"compact", 2, false, (*rig).compact},
 	{"scrub", 1, false, (*rig).scrub},
 	{"restart a chunkserver", 1, false, (*rig).restartChunkserver},
 	{"restart with the disks in another order", 1, false, (*rig).reorderDisks},

@@ -1,6 +1,7 @@
 package together
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -206,6 +207,19 @@ func (r *rig) sampleHealth() {
 		r.Rand.Shuffle(len(paths), func(i, j int) { paths[i], paths[j] = paths[j], paths[i] })
 		r.checkHealth(paths[:min(len(paths), sample)])
 	})
+}
+
+// compact may fail for chunks that the programs and the other actions keep busy, and must say so.
+func (r *rig) compact() {
+	out, err := r.run("compact", "--json")
+	var report status.Reclaim
+	r.Must(json.Unmarshal(out, &report))
+	if isComplete := report.Rest.WhyUnmoved == "" && report.Rest.Unerased == 0; isComplete != (err == nil) {
+		r.Fatalf("lcfs compact ends with %v after %s", err, out)
+	}
+	if s := report.Stored; s.Total != s.Files+s.Snapshots+s.Unused() {
+		r.Fatalf("the stored bytes do not add up: %s", out)
+	}
 }
 
 // scrub allows the exit status 3 for chunks that wait for their repair.

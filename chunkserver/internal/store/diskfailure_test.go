@@ -112,7 +112,7 @@ func TestRest(t *testing.T) {
 		bad = h.disks[0]
 		trash := bad.path("trash", fmt.Sprintf("1-%d", time.Now().Add(100*time.Hour).Unix()))
 		check(t, errors.Join(os.WriteFile(trash, nil, 0o600), os.Truncate(trash, 1<<40)))
-		h.emptyTrashOf(bad, time.Hour) // with so much to delete it stays the emptiest
+		h.emptyTrashOf(t.Context(), bad, time.Hour) // with so much to delete it stays the emptiest
 		if n := tries(20); n != manyFailures {
 			t.Errorf("the disk was used %d times, want %d", n, manyFailures)
 		}

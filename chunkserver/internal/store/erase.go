@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -166,8 +167,17 @@ func (s *Store) unregisterReplica(r *Replica) {
 	}
 }
 
-// emptyTrash periodically deletes old files from the trash, until Close.
-func (s *Store) emptyTrash() {
+// EmptyTrash deletes all files from the trash of the disks that work, until ctx ends.
+func (s *Store) EmptyTrash(ctx context.Context) {
+	for _, d := range s.disks {
+		if !d.failed.Load() && d.describeProblem() == "" {
+			s.emptyTrashOf(ctx, d, 0)
+		}
+	}
+}
+
+// expireTrash periodically deletes old files from the trash, until Close.
+func (s *Store) expireTrash() {
 	tick := time.NewTicker(min(trashPace, s.cfg.TrashLife))
 	defer tick.Stop()
 	for {
@@ -179,7 +189,7 @@ func (s *Store) emptyTrash() {
 			if d.isNearlyFull() {
 				life = 0
 			}
-			s.emptyTrashOf(d, life)
+			s.emptyTrashOf(context.Background(), d, life)
 		}
 		s.mu.Lock()
 		maps.DeleteFunc(s.erased, func(_ lcfs.ChunkID, e eraseRecord) bool { return time.Since(e.at) > lateness })
@@ -194,7 +204,7 @@ func (s *Store) emptyTrash() {
 
 // emptyTrashOf deletes the files that have been in a disk's trash for at least life, and counts the
 // remaining bytes.
-func (s *Store) emptyTrashOf(d *disk, life time.Duration) {
+func (s *Store) emptyTrashOf(ctx context.Context, d *disk, life time.Duration) {
 	d.emptying.Lock()
 	defer d.emptying.Unlock()
 	files, err := os.ReadDir(d.path("trash"))
@@ -207,7 +217,7 @@ func (s *Store) emptyTrashOf(d *disk, life time.Duration) {
 		name := strings.TrimSuffix(f.Name(), filepath.Ext(f.Name()))
 		_, at, _ := strings.Cut(name, "-")
 		since, _ := strconv.ParseInt(at, 10, 64) // 0 if malformed, which counts as old enough
-		if time.Since(time.Unix(since, 0)) < life {
+		if time.Since(time.Unix(since, 0)) < life || ctx.Err() != nil {
 			left += bytesOnDisk(d.path("trash", f.Name()))
 			continue
 		}

@@ -61,6 +61,6 @@ func TestTrashCountsAsFree(t *testing.T) {
 		if more := h.Usage().Used - before; more > firstReserve/2 || h.disks[0].trash.Load() == 0 {
 			t.Errorf("%s, the erased replica takes %d bytes", when, more)
 		}
-		h.emptyTrashOf(h.disks[0], time.Hour)
+		h.emptyTrashOf(t.Context(), h.disks[0], time.Hour)
 	}
 }

@@ -169,7 +169,7 @@ func TestReadsFollowMoves(t *testing.T) {
 		for range 12 {
 			from := r.disk()
 			check(t, r.moveTo(h.otherDisk(r)))
-			h.emptyTrashOf(from, 0)
+			h.emptyTrashOf(t.Context(), from, 0)
 		}
 		over.Store(true)
 		readers.Wait()

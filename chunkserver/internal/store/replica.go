@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"os"
 	"sync"
@@ -249,7 +250,7 @@ func (r *Replica) reserveSpace(f *os.File, to int64) error {
 	}
 	err := try()
 	if errors.Is(err, unix.ENOSPC) && r.disk().trash.Load() > 0 {
-		r.store.emptyTrashOf(r.disk(), 0)
+		r.store.emptyTrashOf(context.Background(), r.disk(), 0)
 		err = try()
 	}
 	return err

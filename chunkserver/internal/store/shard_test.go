@@ -155,7 +155,7 @@ func TestShardLife(t *testing.T) {
 		_, err = h.Create(c.whole.Header, r.Epoch, merkle.BLAKE3)
 		wantKind(t, "create over a shard", err, lcfs.Exist)
 		wantKind(t, "cut a shard", h.Finalize(Final{Chunk: 1, Salt: c.salt, Epoch: r.Epoch, Length: 64}), lcfs.Corrupt)
-		h.emptyTrashOf(r.disk(), 0)
+		h.emptyTrashOf(t.Context(), r.disk(), 0)
 		h.restart()
 		c.checkReplica(h, s+1, r.Epoch)
 		h.checkFileEndings("chunks/01", shardExt, shardLeavesExt)
@@ -166,7 +166,7 @@ func TestShardLife(t *testing.T) {
 	check(t, c.beginCopy(h, c.growthTarget(9)).Finish())
 	c.checkReplica(h, erasure.Whole, 9)
 	h.checkFileEndings("chunks/01", chunkExt, leavesExt)
-	h.emptyTrashOf(h.disks[0], time.Hour)
+	h.emptyTrashOf(t.Context(), h.disks[0], time.Hour)
 	h.checkFileEndings("trash", shardExt, shardLeavesExt)
 	c.putReplica(h, 2, 10)
 	h.Quarantine(1, 10)
@@ -383,7 +383,7 @@ func TestShardOnFullDisk(t *testing.T) {
 			c.putReplica(h, k.old, 5)
 		}
 		made := c.beginCopy(h, k.made)
-		h.emptyTrashOf(h.disks[0], 0)
+		h.emptyTrashOf(t.Context(), h.disks[0], 0)
 		wantKind(t, "fill the disk", lcfs.E("", lcfs.KindOf(os.WriteFile(ballast, make([]byte, 32<<20), 0o600)), nil),
 			lcfs.NoSpace)
 		wantKind(t, "finish", made.Finish(), lcfs.NoSpace)
@@ -404,7 +404,7 @@ func TestLongerShard(t *testing.T) {
 	h := newStore(t)
 	sample.putReplica(h, 2, 5)
 	newCoded(1000+2*lcfs.LeafSize).putReplica(h, erasure.Whole, 1<<48)
-	h.emptyTrashOf(h.disks[0], 0)
+	h.emptyTrashOf(t.Context(), h.disks[0], 0)
 	h.checkFileEndings("quarantine", shardExt, shardLeavesExt)
 	kept, _ := filepath.Glob(h.disks[0].path("quarantine", "*"+shardExt))
 	if b, err := os.ReadFile(kept[0]); !bytes.Equal(b, sample.shards[2]) {

@@ -108,7 +108,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s.Position.open(s)
-	s.done.Go(s.emptyTrash)
+	s.done.Go(s.expireTrash)
 	s.done.Go(func() { s.Position.savePeriodically(s) })
 	s.loading.Store(int32(len(s.disks)))
 	for _, d := range s.disks {

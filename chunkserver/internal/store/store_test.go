@@ -277,7 +277,7 @@ func TestShare(t *testing.T) {
 		t.Errorf("it has other bytes, or none: %v", err)
 	}
 	check(t, h.Erase(1, w.Salt, 5))
-	h.emptyTrashOf(h.disks[0], 0)
+	h.emptyTrashOf(t.Context(), h.disks[0], 0)
 	if st, err := f.Stat(); err != nil || st.Size() != 0 {
 		t.Errorf("%d bytes take space after the replica was erased: %v", st.Size(), err)
 	}
@@ -306,7 +306,7 @@ func TestErase(t *testing.T) {
 	if len(h.All()) != 0 {
 		t.Error("it came back")
 	}
-	h.emptyTrashOf(h.disks[0], 0)
+	h.emptyTrashOf(t.Context(), h.disks[0], 0)
 	if files, _ := os.ReadDir(h.disks[0].path("trash")); len(files) != 0 {
 		t.Errorf("%d files stay in the trash", len(files))
 	}

@@ -34,8 +34,8 @@ const (
 // handleCommitResult.
 type chunk struct {
 	w        *Writer
-	compacts bool  // the chunk holds bytes that are sealed again
-	replicas uint8 // as in Job
+	compacts bool              // the chunk holds bytes that are sealed again
+	class    lcfs.StorageClass // as in Job
 	wake     chan struct{}
 	results  chan func() *failure // outcomes of the commit and the sync in flight; run calls them
 	turn     sync.Mutex           // taken before w.mu
@@ -129,7 +129,7 @@ func (c *chunk) open() *failure {
 		step.End()
 	}
 	step := c.beginStep(waits.Masters)
-	row, err := c.w.cfg.Master.Open(c.w.ctx, avoid, c.compacts, c.replicas)
+	row, err := c.w.cfg.Master.Open(c.w.ctx, avoid, c.compacts, c.class.Replicas)
 	step.End()
 	if err != nil {
 		return &failure{opening, err}

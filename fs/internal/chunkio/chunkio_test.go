@@ -110,7 +110,7 @@ func TestLeftKeepsReplicas(t *testing.T) {
 			return nil
 		}
 		j := newJob(2, 0, 1000, done)
-		j.Replicas = 3
+		j.Class.Replicas = 3
 		w.Write(j)
 		if err := <-done; lcfs.KindOf(err) != lcfs.NoSpace {
 			t.Errorf("a job that wants 3 replicas, beside a chunk with 2: %v", err)
@@ -235,14 +235,14 @@ func testReplicas(t *testing.T) {
 	done, small := make(chan error, 1), map[lcfs.ChunkID]bool{}
 	for ino := lcfs.Ino(1); ino <= 30; ino++ {
 		j := newJob(ino, 0, []int{100, 1 << 20}[ino%2], done)
-		j.Replicas = uint8(ino % 3)
+		j.Class.Replicas = uint8(ino % 3)
 		w.Write(j)
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
 		extents, _, _ := c.Extents(t.Context(), ino, lcfs.Range{Len: 1})
 		row, _ := c.Chunk(t.Context(), extents[0].Chunk, true)
-		if want := []int{c.Replicas, 1, 2}[j.Replicas]; len(row.Replicas) != want {
+		if want := []int{c.Replicas, 1, 2}[j.Class.Replicas]; len(row.Replicas) != want {
 			t.Errorf("file %d has %d replicas, want %d", ino, len(row.Replicas), want)
 		}
 		if !j.Own {

@@ -90,7 +90,7 @@ type Master interface {
 	// Open returns a new chunk of this session, with capabilities to append. avoid names servers
 	// that have just failed. Kind NoSpace: there is no room for the chunk. compact marks a chunk
 	// for bytes that are only sealed again; the masters reserve some room for such chunks.
-	// replicas is as in Job.
+	// replicas is as in lcfs.StorageClass.
 	Open(ctx context.Context, avoid []string, compact bool, replicas uint8) (*wire.ChunkRow, error)
 	// CloseChunk closes a chunk at its committed length. Closing a closed chunk is no error.
 	CloseChunk(ctx context.Context, id lcfs.ChunkID, suspects []string) error

@@ -73,9 +73,7 @@ type Job struct {
 	Later   bool           // more jobs follow: the commit may wait for them, or for Hurry
 
 	Overtaken func(isGone bool) bool // as in FileUpdate
-	// Replicas is the number that the file's project asks for; 0: the cluster's setting. Jobs with
-	// different numbers share no chunk.
-	Replicas uint8
+	Class     lcfs.StorageClass      // of the file's project; jobs of different classes share no chunk
 	// Wait says that a caller waits for the job. If the job is small, the commit carries its bytes
 	// as redo, and the replicas sync afterwards.
 	Wait   bool
@@ -180,8 +178,8 @@ func (w *Writer) assignJobs(jobs ...*Job) {
 		} else {
 			c.wakeUp()
 		}
-		if j.Own && c.room < lcfs.MaxChunkSize/2 && w.findChunk(spare, j.Replicas) == nil {
-			w.startChunk(spare, j.Replicas)
+		if j.Own && c.room < lcfs.MaxChunkSize/2 && w.findChunk(spare, j.Class) == nil {
+			w.startChunk(spare, j.Class)
 		}
 	}
 	w.mu.Unlock()
@@ -221,7 +219,7 @@ func (w *Writer) pickChunk(j *Job) *chunk {
 	} else if j.Instead != nil {
 		owner = compacted
 	}
-	if c := w.findChunk(owner, j.Replicas); c != nil {
+	if c := w.findChunk(owner, j.Class); c != nil {
 		// A window of a large file begins a new chunk, so that it becomes a single extent.
 		// Compressed windows share a chunk, which would be small otherwise.
 		at := j.Runs[0].Off
@@ -236,12 +234,12 @@ func (w *Writer) pickChunk(j *Job) *chunk {
 		return c
 	}
 	if !j.Own {
-		return w.startChunk(owner, j.Replicas)
+		return w.startChunk(owner, j.Class)
 	}
 	var other *chunk
 	for _, c := range slices.Clone(w.chunks) {
 		switch {
-		case c.owner == 0 || c.owner == compacted || c.replicas != j.Replicas:
+		case c.owner == 0 || c.owner == compacted || c.class != j.Class:
 		case c.room < j.size:
 			if c.jobs == 0 {
 				w.retireChunk(c)
@@ -256,13 +254,13 @@ func (w *Writer) pickChunk(j *Job) *chunk {
 	if other != nil && len(w.chunks) > maxOpen {
 		return other
 	}
-	return w.startChunk(owner, j.Replicas)
+	return w.startChunk(owner, j.Class)
 }
 
-// findChunk returns the chunk of an owner for a number of replicas, or nil. The caller holds mu.
-func (w *Writer) findChunk(owner lcfs.Ino, replicas uint8) *chunk {
+// findChunk returns the chunk of an owner for a class, or nil. The caller holds mu.
+func (w *Writer) findChunk(owner lcfs.Ino, class lcfs.StorageClass) *chunk {
 	for _, c := range w.chunks {
-		if c.owner == owner && c.replicas == replicas {
+		if c.owner == owner && c.class == class {
 			return c
 		}
 	}
@@ -281,7 +279,7 @@ func (w *Writer) roomiestChunkIfFull(j *Job) (most *chunk) {
 		case !c.isOpen || c.compacts:
 		case c.room < chunkRoom/16 && c.jobs == 0:
 			w.retireChunk(c)
-		case c.replicas == j.Replicas && c.room >= j.size && (most == nil || c.room > most.room):
+		case c.class.Replicas == j.Class.Replicas && c.room >= j.size && (most == nil || c.room > most.room):
 			most = c
 		}
 	}
@@ -289,9 +287,9 @@ func (w *Writer) roomiestChunkIfFull(j *Job) (most *chunk) {
 }
 
 // startChunk starts a chunk. The caller holds mu.
-func (w *Writer) startChunk(owner lcfs.Ino, replicas uint8) *chunk {
+func (w *Writer) startChunk(owner lcfs.Ino, class lcfs.StorageClass) *chunk {
 	now := time.Now()
-	c := &chunk{w: w, owner: owner, compacts: owner == compacted, replicas: replicas, room: chunkRoom,
+	c := &chunk{w: w, owner: owner, compacts: owner == compacted, class: class, room: chunkRoom,
 		opened: now, lastCommit: now, wake: make(chan struct{}, 1), results: make(chan func() *failure, 2)}
 	w.chunks = append(w.chunks, c)
 	w.wg.Add(1)

@@ -20,10 +20,13 @@ const (
 	fileRequest // the request that is appending; 0: none
 	fileEnd     // the end of the file before that request
 	fileMapped  // 0: not file.mapped; otherwise 1, or when the bytes that still wait began to
-	fileRules   // file.rules: the replicas, plus compressBit
+	fileRules   // file.rules: the replicas, plus the bits below
 )
 
-const compressBit = 1 << 8
+const (
+	compressBit    = 1 << 8
+	noSnapshotsBit = 1 << 9
+)
 
 // The words of a handover.Buffer, and of a handover.Cut.
 const (
@@ -118,10 +121,13 @@ func (f *file) recordWriteForTakeover(fid lcfs.FID, mtime int64, rules Rules) {
 		f.record = f.d.cfg.Shared.Put(handover.File, fid[:], uint64(f.ino))
 	}
 	f.setMtime(max(f.mtime, mtime))
-	word := uint64(rules.Replicas)
+	word := uint64(rules.Class.Replicas)
 	f.rules = rules
 	if rules.Compress {
 		word |= compressBit
+	}
+	if rules.Class.NoSnapshots {
+		word |= noSnapshotsBit
 	}
 	f.record.Set(fileRules, word)
 }
@@ -156,7 +162,9 @@ func (d *Data) Inherit() error {
 		defer d.unpin(f)
 		f.record, f.mtime = r, int64(r.Word(fileMtime)) // since stays zero, so Run flushes soon
 		f.mapped = r.Word(fileMapped) != 0
-		f.rules = Rules{Replicas: uint8(r.Word(fileRules)), Compress: r.Word(fileRules)&compressBit != 0}
+		rules := r.Word(fileRules)
+		f.rules = Rules{Class: lcfs.StorageClass{Replicas: uint8(rules), NoSnapshots: rules&noSnapshotsBit != 0},
+			Compress: rules&compressBit != 0}
 		copy(f.fid[:], r.Body())
 		files[r.Order()] = f
 	}

@@ -168,7 +168,8 @@ func testInheritReplicas(t *testing.T) {
 	c := chunktest.New(t.Errorf)
 	p := startMortal(t, c, handovertest.New(t))
 	p.gate.Lock()
-	if err := p.d.Write(t.Context(), ino, fid, Rules{Replicas: 3}, 0, []byte("x"), 1); err != nil {
+	rules := Rules{Class: lcfs.StorageClass{Replicas: 3}}
+	if err := p.d.Write(t.Context(), ino, fid, rules, 0, []byte("x"), 1); err != nil {
 		t.Fatal(err)
 	}
 	newModel(t, p.dieAndRestart(t, ino).d, c, ino, 1).flush()

@@ -23,7 +23,7 @@ const maxRuns = 1000
 
 // Rules say how a file's new bytes are stored.
 type Rules struct {
-	Replicas uint8 // 0: the cluster's setting
+	Class    lcfs.StorageClass
 	Compress bool
 	IsUnsure bool // Compress is off only because the rule is not known yet; see SettleCompression
 }
@@ -223,7 +223,7 @@ func (f *file) startJobs(r lcfs.Range, proto chunkio.Job) (left bool) {
 	}
 	f.large = f.large || total >= ownChunk
 	proto.Ino, proto.FID, proto.Mtime, proto.Own = f.ino, f.fid, f.mtime, f.large
-	proto.Replicas = f.rules.Replicas
+	proto.Class = f.rules.Class
 	for _, j := range jobs {
 		for i := range j.Runs {
 			j.Runs[i].Compress = f.rules.chooseCompress(j.size, proto.Synced)

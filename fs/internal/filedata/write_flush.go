@@ -355,8 +355,8 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rul
 	started = true
 	j := &chunkio.Job{
 		Ino: ino, FID: fid, Mtime: mtime, Append: true, Note: handover.NoteOf(ctx), Wait: true, Attend: true,
-		Runs:     []chunkio.Run{{Parts: [][]byte{b}, Compress: rules.chooseCompress(int64(len(p)), true)}},
-		Replicas: rules.Replicas,
+		Runs:  []chunkio.Run{{Parts: [][]byte{b}, Compress: rules.chooseCompress(int64(len(p)), true)}},
+		Class: rules.Class,
 	}
 	j.Done = func(err error) {
 		d.endJob(j, int64(len(b)), err)

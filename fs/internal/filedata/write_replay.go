@@ -29,7 +29,7 @@ func (d *Data) replayEntry(e logrecord.Entry) {
 	defer d.unpin(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.recordWriteForTakeover(e.FID, e.Mtime, Rules{Replicas: e.Replicas, Compress: e.Compress})
+	f.recordWriteForTakeover(e.FID, e.Mtime, Rules{Class: lcfs.StorageClass{Replicas: e.Replicas}, Compress: e.Compress})
 	for _, r := range e.Runs {
 		d.mem.add(f.party, f.write(r.Off, r.Bytes))
 	}

@@ -18,7 +18,7 @@ import (
 // Reseal does not wait for memory: the memory may be full of writes that wait for the very space
 // that this compaction frees.
 func (d *Data) Reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, extents []meta.Extent) error {
-	return d.reseal(ctx, ino, fid, rules.Replicas, extents,
+	return d.reseal(ctx, ino, fid, rules.Class, extents,
 		[]chunkio.Run{{Off: extents[0].Off, Compress: JoinedForm(extents, rules.Compress)}})
 }
 
@@ -51,12 +51,12 @@ func (d *Data) Move(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules
 			runs = append(runs, chunkio.Run{Off: e.Off + head, Compress: form})
 		}
 	}
-	return d.reseal(ctx, ino, fid, rules.Replicas, extents, runs)
+	return d.reseal(ctx, ino, fid, rules.Class, extents, runs)
 }
 
 // reseal writes the bytes of extents as these runs, which lack their Parts.
-func (d *Data) reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, replicas uint8, extents []meta.Extent,
-	runs []chunkio.Run) error {
+func (d *Data) reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, class lcfs.StorageClass,
+	extents []meta.Extent, runs []chunkio.Run) error {
 	r := extents[0].Range()
 	r.Len = extents[len(extents)-1].Range().End() - r.Off
 	b := d.pool.Get(int(r.Len))
@@ -74,7 +74,7 @@ func (d *Data) reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, replicas 
 	}
 	done := make(chan error, 1)
 	d.writer.Write(&chunkio.Job{
-		Ino: ino, FID: fid, Mtime: d.cfg.Now().UnixNano(), Instead: extents, Replicas: replicas,
+		Ino: ino, FID: fid, Mtime: d.cfg.Now().UnixNano(), Instead: extents, Class: class,
 		Runs: runs,
 		Done: func(err error) {
 			over()

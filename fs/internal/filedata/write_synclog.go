@@ -129,7 +129,8 @@ func (f *file) addEntry() (number uint64) {
 	}
 	entry := entryBuffers.Get().(*[]byte)
 	defer entryBuffers.Put(entry)
-	of := logrecord.File{Ino: f.ino, FID: f.fid, Mtime: f.mtime, Replicas: f.rules.Replicas, Compress: f.rules.Compress}
+	of := logrecord.File{Ino: f.ino, FID: f.fid, Mtime: f.mtime, Replicas: f.rules.Class.Replicas,
+		Compress: f.rules.Compress}
 	// A flush may have committed a run. An older record could then replace these bytes.
 	isInMemory := func(off int64, dst []byte) bool { return len(f.fillFromMemory(off, dst)) == 0 }
 	if *entry, ok = logrecord.AppendEntry((*entry)[:0], of, runs, isInMemory); !ok {

@@ -22,7 +22,7 @@ func (d *Data) StoreZeros(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules
 	var stored meta.Extent
 	done := make(chan error, 1)
 	d.writer.Write(&chunkio.Job{Ino: ino, FID: fid, Runs: []chunkio.Run{{Parts: parts}}, Stored: &stored, Wait: true,
-		Replicas: rules.Replicas, Done: func(err error) { done <- err }})
+		Class: rules.Class, Done: func(err error) { done <- err }})
 	defer waits.For(ctx, waits.Upload).End()
 	select {
 	case err := <-done:

@@ -10,6 +10,7 @@ import (
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
+	"lcfs/internal/upkeep"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wait"
@@ -20,22 +21,19 @@ const (
 	// A window is checked each time it has gained manyRows extents. It is defragmented once the
 	// file has had no write for the time resting, so that a program that syncs each write is not
 	// slowed.
-	manyRows = 256
-	resting  = 3 * time.Second
+	manyRows  = upkeep.ManyExtents
+	resting   = 3 * time.Second
+	shortRest = time.Second // is enough if the bytes have to move anyway
 	// While writes continue, a window with busyRows extents waits for the time burst. A window with
 	// more extents than writes of whole pages can produce (pageRows) does not wait.
 	busyRows = 16 * manyRows
 	burst    = 30 * time.Second
 	pageRows = lcfs.WindowSize / 4096
 
-	smallExtent = 64 << 10 // bytes; shorter extents are small
-	sliver      = 2 << 10  // bytes; a compressed extent of this length saves at most half
-	fewSmall    = 16       // a shorter run of small extents is not worth joining
+	sliver = 2 << 10 // bytes; a compressed extent of this length saves at most half
 	// after a run, pause this many times as long as the run took, to leave room for programs
 	breaks     = 8
 	mostBreak  = 5 * time.Second // the longest pause
-	mostBytes  = 4 << 20         // bytes in one run
-	mostRows   = 1000            // extents in one run
 	mostRounds = 10              // of one window, before the next window has its turn
 	// windows compacted in parallel: with small files, most of the time is spent waiting
 	compactAtOnce = 8
@@ -43,8 +41,8 @@ const (
 
 // Fragmented queues the windows that have very many small extents, as synced appends and random
 // writes leave them. The defragmenter reseals their bytes, so that one extent replaces many.
-// Otherwise a log with a million synced lines would have a million rows. Each byte is resealed a
-// few times at most.
+// Otherwise a log with a million synced lines would have a million rows. Package upkeep says which
+// joins pay. The leader finds the windows that this queue misses.
 type Fragmented chan window
 
 type window struct {
@@ -52,10 +50,16 @@ type window struct {
 	index  int64
 	chunks map[lcfs.ChunkID]bool // chunks to compact; nil: join small extents
 	noted  time.Time             // when the window was found to be fragmented
+	rest   upkeep.Rest           // as in wire.Compact; Busy for a window of the mount's own queue
 }
 
-// NewFragmented returns a short queue. A window that finds the queue full is queued when it has
-// grown again.
+func (w window) span() lcfs.Range {
+	return lcfs.Range{Off: w.index * lcfs.WindowSize, Len: lcfs.WindowSize}
+}
+
+func (w window) mustMove(e meta.Extent) bool { return w.chunks[e.Chunk] }
+
+// NewFragmented returns a short queue, which drops windows while it is full.
 func NewFragmented() Fragmented { return make(Fragmented, 64) }
 
 func extentsInWindow(p fileChange) int {
@@ -91,9 +95,16 @@ type defragmenter struct {
 	log        *slog.Logger
 }
 
-// Compact moves the live data out of chunks that hold mostly garbage, in the background. It drops
-// the request if another one is already waiting: the masters ask again.
+// Compact moves the live data out of chunks, or joins small extents, in the background. It drops
+// the request if too many are waiting: the masters ask again.
 func (d *defragmenter) Compact(c *wire.Compact) {
+	if len(c.Chunks) == 0 {
+		for _, w := range c.Windows {
+			d.fragmented.tryQueue(window{ino: lcfs.Ino(w.Ino), index: int64(w.Index), noted: time.Now(),
+				rest: upkeep.Rest(c.Rest)})
+		}
+		return
+	}
 	select {
 	case d.compact <- c:
 	default:
@@ -125,7 +136,7 @@ func (d *defragmenter) defragmentLoop(ctx context.Context) {
 			for _, w := range c.Windows {
 				turns <- struct{}{}
 				under.Go(func() {
-					one(window{ino: lcfs.Ino(w.Ino), index: int64(w.Index), chunks: chunks})
+					one(window{ino: lcfs.Ino(w.Ino), index: int64(w.Index), chunks: chunks, rest: upkeep.Rest(c.Rest)})
 					<-turns
 				})
 			}
@@ -138,6 +149,11 @@ func (d *defragmenter) defragmentLoop(ctx context.Context) {
 // meanwhile is left for the next round. A window that keeps changing is queued again, but not one
 // in which no round has had any effect.
 func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
+	if w.chunks != nil && w.rest != upkeep.Busy {
+		if err := d.joinBeforeMove(ctx, w); err != nil {
+			return err
+		}
+	}
 	var first [][]meta.Extent
 	for round := range mostRounds {
 		compress := w.chunks == nil && d.finder.loadCompression(ctx, w.ino)
@@ -154,14 +170,14 @@ func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
 		} else if round == mostRounds-1 && slices.EqualFunc(runs, first, slices.Equal) {
 			return nil
 		}
-		replicas, err := d.finder.loadReplicas(ctx, rec.Project())
+		class, err := d.finder.loadClass(ctx, rec.Project())
 		if err != nil {
 			return err
 		}
-		rules := filedata.Rules{Replicas: replicas, Compress: compress}
+		rules := filedata.Rules{Class: class, Compress: compress}
 		for _, run := range runs {
 			if w.chunks == nil {
-				err = d.joinRunAndPause(ctx, w.ino, rec.FID, rules, run)
+				err = d.joinRunAndPause(ctx, w, rules, run)
 			} else {
 				err = d.data.Move(ctx, w.ino, rec.FID, rules, run)
 			}
@@ -178,26 +194,70 @@ func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
 	return nil
 }
 
+// joinBeforeMove joins the plain runs that a compaction would move in part, and that would be
+// joined afterwards. It leaves them to the move if a program goes on writing.
+func (d *defragmenter) joinBeforeMove(ctx context.Context, w window) error {
+	rec, extents, err := ReadExtents(ctx, d.db.ViewBytes, w.ino, w.span())
+	runs := slices.DeleteFunc(upkeep.SmallRuns(extents), func(run []meta.Extent) bool {
+		hasRule := slices.ContainsFunc(run, func(e meta.Extent) bool { return chunkio.CompressOf(&e) != chunkio.Never })
+		return hasRule || !upkeep.JoinPaysAfterMove(run, w.mustMove)
+	})
+	if err != nil || len(runs) == 0 || rec.Nlink == 0 {
+		return err
+	}
+	class, err := d.finder.loadClass(ctx, rec.Project())
+	if err != nil {
+		return err
+	}
+	_ = wait.Sleep(ctx, shortRest-d.quietFor(&rec)) // the next read fails if ctx has ended
+	for _, run := range runs {
+		now, err := ReadRecord(ctx, d.db.ViewBytes, w.ino)
+		if err != nil || now.Mtime != rec.Mtime {
+			return err
+		}
+		if err := d.data.Reseal(ctx, w.ino, rec.FID, filedata.Rules{Class: class}, run); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // joinRunAndPause reseals the small extents that the file now has in the range of run, and then
 // pauses.
-func (d *defragmenter) joinRunAndPause(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules filedata.Rules,
-	run []meta.Extent) error {
+func (d *defragmenter) joinRunAndPause(ctx context.Context, w window, rules filedata.Rules, run []meta.Extent) error {
 	began := time.Now()
-	_, extents, err := ReadExtents(ctx, d.db.ViewBytes, ino, Span(run))
+	rec, extents, err := ReadExtents(ctx, d.db.ViewBytes, w.ino, Span(run))
 	if err == nil {
 		extents, err = d.skipUnsynced(ctx, extents)
 	}
-	for _, run := range smallRunsOf(extents, rules.Compress) {
+	for _, run := range payingRunsOf(extents, rules.Compress, d.restOf(w, &rec)) {
 		if err == nil {
-			err = d.data.Reseal(ctx, ino, fid, rules, run)
+			err = d.data.Reseal(ctx, w.ino, rec.FID, rules, run)
 		}
 	}
-	_ = wait.Sleep(ctx, min(breaks*time.Since(began), mostBreak)) // the run is done either way
+	pause := time.Since(began)
+	if w.rest == upkeep.Busy { // a program has just written here, and may go on
+		pause *= breaks
+	}
+	_ = wait.Sleep(ctx, min(pause, mostBreak)) // the run is done either way
 	return err
 }
 
-// joinWindowNow reseals the small extents in the window of an offset, without pauses, and reports
-// whether there were any.
+// quietFor returns the time since a file's mtime, which may also lie in the future.
+func (d *defragmenter) quietFor(rec *meta.Inode) time.Duration {
+	return time.Duration(d.db.Now() - rec.Mtime).Abs()
+}
+
+// restOf returns how long a window of a file has had no write.
+func (d *defragmenter) restOf(w window, rec *meta.Inode) upkeep.Rest {
+	if d.quietFor(rec) >= resting {
+		return max(w.rest, upkeep.Resting)
+	}
+	return w.rest
+}
+
+// joinWindowNow reseals the small extents in the window of an offset, without pauses and whatever
+// that costs. It reports whether there were any.
 func (d *defragmenter) joinWindowNow(ctx context.Context, ino lcfs.Ino, rules filedata.Rules,
 	off int64) (found bool, err error) {
 	if err := d.data.WriteOut(ctx, ino); err != nil {
@@ -216,9 +276,10 @@ func (d *defragmenter) joinWindowNow(ctx context.Context, ino lcfs.Ino, rules fi
 // window has many extents and some are too recent for that.
 func (d *defragmenter) findRunsToReseal(ctx context.Context, w window, compress bool) (rec meta.Inode,
 	runs [][]meta.Extent, later bool, err error) {
-	r := lcfs.Range{Off: w.index * lcfs.WindowSize, Len: lcfs.WindowSize}
+	r := w.span()
 	isTooEarly := func(rows int) bool {
-		return w.chunks == nil && shouldPostpone(rows, time.Duration(d.db.Now()-rec.Mtime), time.Since(w.noted))
+		isOwnJoin := w.chunks == nil && w.rest == upkeep.Busy
+		return isOwnJoin && shouldPostpone(rows, time.Duration(d.db.Now()-rec.Mtime), time.Since(w.noted))
 	}
 	var extents []meta.Extent
 	err = d.db.ViewBytes(ctx, func(tx *metadata.Tx) error {
@@ -238,10 +299,11 @@ func (d *defragmenter) findRunsToReseal(ctx context.Context, w window, compress 
 		return rec, nil, later, err
 	}
 	if w.chunks != nil {
-		return rec, runsOf(extents, func(e meta.Extent) bool { return w.chunks[e.Chunk] }), false, nil
+		return rec, upkeep.Runs(extents, w.mustMove), false, nil
 	}
 	old, err := d.skipUnsynced(ctx, extents)
-	return rec, smallRunsOf(old, compress), len(extents) >= manyRows && len(old) < len(extents), err
+	later = len(extents) >= manyRows && len(old) < len(extents) && upkeep.HasJoin(extents, d.restOf(w, &rec))
+	return rec, payingRunsOf(old, compress, d.restOf(w, &rec)), later, err
 }
 
 // shouldPostpone reports whether a window is left for later. quiet is the time since the file's
@@ -257,7 +319,7 @@ func (d *defragmenter) skipUnsynced(ctx context.Context, extents []meta.Extent) 
 	out := make([]meta.Extent, 0, len(extents))
 	for _, e := range extents {
 		end, known := ends[e.Chunk]
-		if !known && e.Len < smallExtent {
+		if !known && e.Len < upkeep.SmallExtent {
 			row, err := d.db.Chunk(ctx, e.Chunk, true)
 			if err != nil {
 				return nil, err
@@ -265,25 +327,31 @@ func (d *defragmenter) skipUnsynced(ctx context.Context, extents []meta.Extent) 
 			end = row.Synced
 			ends[e.Chunk] = end
 		}
-		if e.Len >= smallExtent || e.Block < end {
+		if e.Len >= upkeep.SmallExtent || e.Block < end {
 			out = append(out, e)
 		}
 	}
 	return out, nil
 }
 
-// smallRunsOf returns the contiguous runs of small extents that are worth joining. compress is the
+// payingRunsOf returns those of smallRunsOf whose join pays.
+func payingRunsOf(extents []meta.Extent, compress bool, rest upkeep.Rest) [][]meta.Extent {
+	return slices.DeleteFunc(smallRunsOf(extents, compress),
+		func(run []meta.Extent) bool { return !upkeep.JoinPays(run, rest) })
+}
+
+// smallRunsOf returns the long, contiguous runs of small extents to join. compress is the
 // file's rule. A run that would become plain, and is mostly compressed, leaves its compressed
 // extents out, except slivers: a few writes must not expand a whole file.
 func smallRunsOf(extents []meta.Extent, compress bool) (runs [][]meta.Extent) {
-	for _, run := range runsOf(extents, func(e meta.Extent) bool { return e.Len < smallExtent }) {
+	for _, run := range upkeep.SmallRuns(extents) {
 		if filedata.JoinedForm(run, compress) == chunkio.Now || !isMostlyCompressed(run) {
 			runs = append(runs, run)
 		} else {
-			runs = append(runs, runsOf(run, func(e meta.Extent) bool { return e.Codec == 0 || e.Len <= sliver })...)
+			runs = append(runs, upkeep.Runs(run, func(e meta.Extent) bool { return e.Codec == 0 || e.Len <= sliver })...)
 		}
 	}
-	return slices.DeleteFunc(runs, func(run []meta.Extent) bool { return len(run) < fewSmall })
+	return slices.DeleteFunc(runs, func(run []meta.Extent) bool { return !upkeep.IsLong(run) })
 }
 
 // isMostlyCompressed reports whether less than a quarter of a run's bytes are plain.
@@ -295,27 +363,6 @@ func isMostlyCompressed(run []meta.Extent) bool {
 		}
 	}
 	return 4*plain < Span(run).Len
-}
-
-// runsOf returns the chosen extents as contiguous runs, each small enough for one Reseal. It splits
-// large extents.
-func runsOf(extents []meta.Extent, chosen func(meta.Extent) bool) (runs [][]meta.Extent) {
-	size := int64(0)
-	for _, e := range extents {
-		for rest := e.Range(); chosen(e) && rest.Len > 0; {
-			part := lcfs.Range{Off: rest.Off, Len: min(rest.Len, mostBytes)}
-			rest.Off, rest.Len = part.End(), rest.Len-part.Len
-			n := len(runs) - 1
-			if n < 0 || size+part.Len > mostBytes || len(runs[n]) == mostRows ||
-				runs[n][len(runs[n])-1].Range().End() != part.Off {
-				runs, size = append(runs, nil), 0
-				n++
-			}
-			runs[n] = append(runs[n], e.Slice(part))
-			size += part.Len
-		}
-	}
-	return runs
 }
 
 // planReseal plans an update that only reseals bytes, and returns the number of rows that the

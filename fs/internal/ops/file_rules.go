@@ -9,7 +9,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// ruleFinder finds the rules for a file's new bytes: the replicas of its project, and compression.
+// ruleFinder finds the rules for a file's new bytes: the class of its project, and compression.
 type ruleFinder struct {
 	db      *metadata.DB
 	missing chan lcfs.Ino // files whose rule for compression needs rows from the masters
@@ -29,7 +29,7 @@ func (r ruleFinder) findCached(ino lcfs.Ino, id lcfs.ProjectID) filedata.Rules {
 		}
 	}
 	if rooms := r.db.Rooms(); id != 0 && rooms != nil {
-		rules.Replicas = rooms.Replicas(id)
+		rules.Class = rooms.Class(id)
 	}
 	return rules
 }
@@ -40,12 +40,12 @@ func (r ruleFinder) loadCompression(ctx context.Context, ino lcfs.Ino) bool {
 	return on
 }
 
-// loadReplicas asks the leader for the replicas of a project, as filedata.Rules has them.
-func (r ruleFinder) loadReplicas(ctx context.Context, id lcfs.ProjectID) (uint8, error) {
+// loadClass asks the leader for the class of a project's bytes.
+func (r ruleFinder) loadClass(ctx context.Context, id lcfs.ProjectID) (lcfs.StorageClass, error) {
 	if rooms := r.db.Rooms(); id != 0 && rooms != nil {
-		return rooms.AskReplicas(ctx, id)
+		return rooms.AskClass(ctx, id)
 	}
-	return 0, nil
+	return lcfs.StorageClass{}, nil
 }
 
 // loadMissingRules fetches the rows that findCached has lacked, and applies the rule to the

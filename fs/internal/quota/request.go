@@ -83,7 +83,8 @@ func (rs *Rooms) sendReservation(ctx context.Context, r *room, q request) (Claim
 	if session != rs.session {
 		return Claim{}, false, lcfs.E("reserve room", lcfs.Fenced, nil)
 	}
-	r.replicas = uint8(min(answer.GetReplicas(), lcfs.MaxReplicas))
+	r.class = lcfs.StorageClass{Replicas: uint8(min(answer.GetReplicas(), lcfs.MaxReplicas)),
+		NoSnapshots: answer.GetNoSnapshots()}
 	if answer.GetUnlimited() {
 		rs.setRulingProject(r.id, 0)
 	}

@@ -31,7 +31,7 @@ type Master interface {
 	Do(context.Context, *wire.Command) (*wire.Result, error)
 	MakeRoom(_ context.Context, _ lcfs.ProjectID, waited time.Duration) (again bool, err error)
 	FindRuling(context.Context, ...lcfs.ProjectID) ([]lcfs.ProjectID, error)
-	FindReplicas(context.Context, lcfs.ProjectID) (uint8, error)
+	FindClass(context.Context, lcfs.ProjectID) (lcfs.StorageClass, error)
 	Clock() time.Duration
 }
 
@@ -71,6 +71,8 @@ type room struct {
 
 	allowance allowance // lasts as long as the spare room
 
+	class lcfs.StorageClass // as of the last answer: see Class
+
 	// the calls of ExpectRoom so far, and how many of their files are released
 	expected, released int
 
@@ -79,7 +81,6 @@ type room struct {
 	users     int           // goroutines that have or await the turn, or will
 	holds     bool          // the masters may hold a reservation
 	scarce    bool          // the last answer had fewer bytes than the mount wanted
-	replicas  uint8         // as of the last answer: see Replicas
 	recalled  bool
 	returning bool
 }

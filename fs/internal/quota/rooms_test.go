@@ -65,7 +65,9 @@ func (w *world) MakeRoom(context.Context, lcfs.ProjectID, time.Duration) (bool, 
 	return false, nil
 }
 
-func (w *world) FindReplicas(context.Context, lcfs.ProjectID) (uint8, error) { return 0, nil }
+func (w *world) FindClass(context.Context, lcfs.ProjectID) (c lcfs.StorageClass, _ error) {
+	return c, nil
+}
 
 func (w *world) FindRuling(_ context.Context, ids ...lcfs.ProjectID) ([]lcfs.ProjectID, error) {
 	return ids, nil

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -41,15 +42,15 @@ func (cs *calls) FindRuling(ctx context.Context, ids ...lcfs.ProjectID) ([]lcfs.
 	return rulings, nil
 }
 
-// FindReplicas returns the number of replicas that a project asks for, or 0 if the cluster's
-// setting holds.
-func (cs *calls) FindReplicas(ctx context.Context, id lcfs.ProjectID) (uint8, error) {
+// FindClass returns the class of a project's bytes.
+func (cs *calls) FindClass(ctx context.Context, id lcfs.ProjectID) (class lcfs.StorageClass, err error) {
 	find := &wire.FindRuling{Projects: []uint64{uint64(id)}}
 	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FindRuling{FindRuling: find}})
 	if found := d.GetRuling().GetReplicas(); len(found) > 0 {
-		return uint8(min(found[0], lcfs.MaxReplicas)), err
+		class.Replicas = uint8(min(found[0], lcfs.MaxReplicas))
 	}
-	return 0, err
+	class.NoSnapshots = slices.Contains(d.GetRuling().GetNoSnapshots(), true)
+	return class, err
 }
 
 // StatProject is like StatFS, within the quotas of a project.

@@ -240,6 +240,20 @@ func (s *Service) Scrub(r *wire.ScrubRequest, stream grpc.ServerStreamingServer[
 		})
 }
 
+// Reclaim frees garbage now, and streams the progress.
+func (s *Service) Reclaim(r *wire.ReclaimRequest, stream grpc.ServerStreamingServer[wire.ReclaimProgress]) error {
+	return relayToLeader(stream.Context(), s, wire.AdminClient.Reclaim, r, stream.Send,
+		func(l *Leader, send func(*wire.ReclaimProgress) error) error {
+			return l.Replicas.Reclaim(stream.Context(), func(report status.Reclaim, done bool) error {
+				text, err := json.Marshal(report)
+				if err != nil {
+					return err
+				}
+				return send(&wire.ReclaimProgress{Json: text, Done: done})
+			})
+		})
+}
+
 // Backup streams a backup of this master's state. It also does so if the masters cannot hold the
 // backup's chunks: a cluster without a leader may need that backup most. It refuses if this master
 // lags behind a leader, whose state is newer.

@@ -46,14 +46,18 @@ func (w *Writer) Run(ctx context.Context) {
 	started := time.Now()
 	var tried time.Time
 	var took time.Duration
+	asked := w.readSchedule().asked
 	for wait.Sleep(ctx, lookEvery) == nil {
 		times := w.list()
 		if len(times) > 1 && w.lacksRoom() {
 			w.remove(times[:len(times)-1])
 		}
 		s := w.readSchedule()
-		if !s.isDue(times, time.Since(started), time.Now()) ||
-			time.Since(tried) < max(min(retryAfter, s.every), retryShare*took) {
+		isAsked := s.asked != asked && s.every > 0
+		hasPaused := time.Since(tried) >= max(min(retryAfter, s.every), retryShare*took)
+		isDue := hasPaused && s.isDue(times, time.Since(started), time.Now())
+		asked = s.asked
+		if !isAsked && !isDue {
 			continue
 		}
 		tried = time.Now()
@@ -67,7 +71,8 @@ func (w *Writer) Run(ctx context.Context) {
 // schedule has the facts of the state that decide when a backup is due.
 type schedule struct {
 	every, hold time.Duration
-	unheld      bool // the masters hold no chunks for a backup of this master
+	unheld      bool   // the masters hold no chunks for a backup of this master
+	asked       string // see state.View.BackupsAsked
 }
 
 func (w *Writer) readSchedule() (s schedule) {
@@ -76,6 +81,7 @@ func (w *Writer) readSchedule() (s schedule) {
 			return
 		}
 		s.every = v.TimeSetting(clustersetting.BackupEvery)
+		s.asked = v.BackupsAsked()
 		s.hold = v.TimeSetting(clustersetting.BackupHold)
 		s.unheld = !slices.ContainsFunc(v.Backups(),
 			func(b state.Backup) bool { return b.Automatic && b.Master == w.Self.ID && b.Saved && !b.Lapsed })

@@ -139,14 +139,15 @@ func (c *Stream) Finalize(k *state.Chunk, epoch lcfs.Epoch) bool {
 }
 
 // Erase orders the server to delete a replica. The server keeps a replica with a later epoch, so
-// the order names the epoch of the successor if there is one.
-func (c *Stream) Erase(e *state.EraseOrder) bool {
+// the order names the epoch of the successor if there is one. With emptyTrash, the server keeps no
+// erased replica for a while.
+func (c *Stream) Erase(e *state.EraseOrder, emptyTrash bool) bool {
 	c.all.mu.Lock()
 	upTo := max(e.Epoch, c.successors[e.Chunk])
 	c.all.mu.Unlock()
 	return c.sendOrder(e.Chunk, order{epoch: e.Epoch}, func() *wire.Order {
 		return &wire.Order{Body: &wire.Order_Erase{Erase: &wire.Erase{Chunk: uint64(e.Chunk), Salt: e.Salt[:],
-			Epoch: uint64(upTo)}}}
+			Epoch: uint64(upTo), EmptyTrash: emptyTrash}}}
 	})
 }
 

@@ -11,7 +11,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Compact asks mounts to move the live bytes out of chunks. It reports whether any mount can do so.
+// Compact asks mounts to move the live bytes out of chunks, or to join the small extents of windows.
+// It reports whether any mount can do so.
 func (vs *Volumes) Compact(c *wire.Compact) (ok bool) {
 	for all, part := range vs.splitByVolume(c) {
 		ok = all.compact(part) || ok
@@ -21,25 +22,31 @@ func (vs *Volumes) Compact(c *wire.Compact) (ok bool) {
 
 // splitByVolume gives each volume the chunks and windows of a request that are its own.
 func (vs *Volumes) splitByVolume(c *wire.Compact) map[*Mounts]*wire.Compact {
-	chunks, windows := map[lcfs.VolumeNumber][]uint64{}, map[lcfs.VolumeNumber][]*wire.WindowRef{}
+	parts := map[lcfs.VolumeNumber]*wire.Compact{}
+	partOf := func(n lcfs.VolumeNumber) *wire.Compact {
+		parts[n] = cmp.Or(parts[n], &wire.Compact{Rest: c.Rest})
+		return parts[n]
+	}
 	vs.term.View(func(v *state.View) {
 		for _, id := range c.Chunks {
 			if row, ok := v.Chunk(lcfs.ChunkID(id)); ok {
-				chunks[row.Volume] = append(chunks[row.Volume], id)
+				part := partOf(row.Volume)
+				part.Chunks = append(part.Chunks, id)
 			}
 		}
 		for _, w := range c.Windows {
-			n := v.VolumeOfInode(lcfs.Ino(w.Ino))
-			windows[n] = append(windows[n], w)
+			part := partOf(v.VolumeOfInode(lcfs.Ino(w.Ino)))
+			part.Windows = append(part.Windows, w)
 		}
 	})
-	parts := map[*Mounts]*wire.Compact{}
-	for n := range chunks {
-		if all := vs.Of(n); all != nil {
-			parts[all] = &wire.Compact{Chunks: chunks[n], Windows: windows[n]}
+	byMounts := map[*Mounts]*wire.Compact{}
+	for n, part := range parts {
+		hasWork := len(part.Chunks) > 0 || len(c.Chunks) == 0
+		if all := vs.Of(n); all != nil && hasWork {
+			byMounts[all] = part
 		}
 	}
-	return parts
+	return byMounts
 }
 
 // WithWriters returns the volumes that have a mount which can compact now.
@@ -69,7 +76,7 @@ func (all *Mounts) skipSilentMountsWindows(c *wire.Compact) (rest *wire.Compact,
 	found := all.pairWithLeaseDirs(inos)
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	now, rest := time.Now(), &wire.Compact{Chunks: c.Chunks}
+	now, rest := time.Now(), &wire.Compact{Chunks: c.Chunks, Rest: c.Rest}
 	for i, file := range found {
 		if !all.table.Sleeps(now, file.Dir) {
 			rest.Windows, files = append(rest.Windows, c.Windows[i]), append(files, file)
@@ -104,7 +111,7 @@ func (all *Mounts) assignWindows(c *wire.Compact,
 			t = other
 		}
 		if parts[t] == nil {
-			parts[t] = &wire.Compact{Chunks: c.Chunks}
+			parts[t] = &wire.Compact{Chunks: c.Chunks, Rest: c.Rest}
 		}
 		parts[t].Windows = append(parts[t].Windows, w)
 	}

@@ -145,6 +145,7 @@ func (all *Mounts) addProjectRules(answer *wire.Reservation, id lcfs.ProjectID) 
 	all.view(func(v *state.View) {
 		left := v.MetadataLeft(id)
 		answer.Replicas, answer.MetadataLeft = uint32(v.AskedReplicas(id)), &left
+		answer.NoSnapshots = v.Rules(id).NoSnapshots
 	})
 }
 
@@ -158,6 +159,7 @@ func (t *mountStream) answerRulingProjects(id uint64, numbers []uint64) {
 		for _, n := range numbers {
 			r.Projects = append(r.Projects, uint64(v.RulingProject(lcfs.ProjectID(n))))
 			r.Replicas = append(r.Replicas, uint32(v.AskedReplicas(lcfs.ProjectID(n))))
+			r.NoSnapshots = append(r.NoSnapshots, v.Rules(lcfs.ProjectID(n)).NoSnapshots)
 		}
 	})
 	t.out.push(&wire.Down{Id: id, Body: &wire.Down_Ruling{Ruling: r}})

@@ -56,11 +56,12 @@ func (c *compactor) noteWriter(n lcfs.VolumeNumber) {
 	}
 }
 
-// run compacts until the term ends. While there is room and nothing to compact, it merges small
-// chunks.
+// run compacts until the term ends. While there is room, each round also has the other reseals done
+// that pay.
 func (c *compactor) run() {
 	m, asked, scan := c.m, map[lcfs.ChunkID]time.Time{}, &garbageScan{c: c}
-	small := &merger{c: c, stuck: map[lcfs.ChunkID]setback{}}
+	small := &merger{c: c, stuck: setbacks[lcfs.ChunkID]{}}
+	fragments := &joiner{m: m, stuck: setbacks[state.Window]{}}
 	for wait := compactSoon; ; {
 		select {
 		case <-m.term.Done():
@@ -75,25 +76,32 @@ func (c *compactor) run() {
 		maps.DeleteFunc(asked, func(_ lcfs.ChunkID, at time.Time) bool { return time.Since(at) > compactAgain })
 		chunks := scan.nextChunksToCompact(tight, asked)
 		var asks *wire.Compact
+		hasRoom := !tight && c.hasRoomForUpkeep()
 		if len(chunks) > 0 {
 			c.moving.Store(scan.live)
 			asks = c.buildRequest(chunks)
+			if hasRoom {
+				allowJoins(asks)
+			}
 		} else {
 			c.moving.Store(0)
 		}
-		if asks == nil || !m.mounts.Compact(asks) {
+		switch {
+		case asks == nil || !m.mounts.Compact(asks):
 			m.term.Sleep(lookShare * time.Since(began))
-			if began = time.Now(); !tight && small.scanAndMerge() {
-				wait = max(askAgain, time.Since(began)) // programs get at least half of the time
-			}
-			continue
-		}
-		if !m.isTight() || !c.awaitEmptied(chunks, asks, m.mounts.Compact) {
+		case !m.isTight() || !c.awaitEmptied(chunks, asks, m.mounts.Compact, m.term.Over):
 			for _, id := range chunks {
 				asked[id] = time.Now()
 			}
-		} else if c.demand.wasRefusedRecently(time.Now()) { // without demand, hurrying would only slow programs down
+		case c.demand.wasRefusedRecently(time.Now()): // without demand, hurrying would only slow programs down
 			wait = 0
+		}
+		if !hasRoom {
+			continue
+		}
+		fragments.runRound()
+		if began = time.Now(); small.scanAndMerge() && asks == nil {
+			wait = max(askAgain, time.Since(began)) // programs get at least half of the time
 		}
 	}
 }
@@ -101,8 +109,9 @@ func (c *compactor) run() {
 // awaitEmptied waits until the mounts have moved the requested windows, and then has the replicas
 // of empty chunks erased. If nothing moves, it repeats the request: another mount may have got a
 // directory's lease and have data to flush there. It returns false after compactLate without
-// progress, and after compactLimit.
-func (c *compactor) awaitEmptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask func(*wire.Compact) bool) (done bool) {
+// progress, after compactLimit, and once mustStop says so.
+func (c *compactor) awaitEmptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask func(*wire.Compact) bool,
+	mustStop func() bool) (done bool) {
 	if len(asks.Windows) == 0 {
 		return false
 	}
@@ -111,7 +120,8 @@ func (c *compactor) awaitEmptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask 
 	before, term := int64(math.MaxInt64), c.m.term
 	began, moved := time.Now(), time.Now()
 	isLate := func() bool { return time.Since(moved) >= compactLate || time.Since(began) >= compactLimit }
-	for asked := moved; !done && !isLate() && !term.Over(); term.Sleep(goneEvery) {
+	isOver := func() bool { return isLate() || term.Over() || mustStop() }
+	for asked := moved; !done && !isOver(); term.Sleep(goneEvery) {
 		live := int64(0)
 		term.View(func(v *state.View) {
 			done = v.IsIndexed()
@@ -182,7 +192,8 @@ const deadPages, noPages = 8, 100
 
 // nextChunksToCompact scans the next pages and returns the closed chunks with the most garbage. A
 // chunk needs half garbage to qualify, or a tenth if space is tight. Snapshots may keep its live
-// bytes in place: see snapshotPins.
+// bytes in place: see snapshotPins. It leaves out the chunks in but, and adds those whose garbage
+// turns out to be the overhead of sealing.
 func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.Time) (ids []lcfs.ChunkID) {
 	m := d.c.m
 	if tight != d.tight || d.isOver() {
@@ -237,7 +248,11 @@ func (d *garbageScan) nextChunksToCompact(tight bool, but map[lcfs.ChunkID]time.
 		most, d.live = 1, best[0].Live
 	}
 	for _, c := range best[:min(len(best), most)] {
-		ids = append(ids, c.ID)
+		if tight || isWorthCompacting(m.withOverhead(c), false) {
+			ids = append(ids, c.ID)
+		} else {
+			but[c.ID] = time.Now()
+		}
 	}
 	return ids
 }
@@ -310,8 +325,8 @@ func (d *garbageScan) countPinnedGarbage(c *state.Chunk, p snapshotPins, fits bo
 // isWorthCompacting reports whether a chunk has enough garbage to be compacted.
 func isWorthCompacting(c *state.Chunk, tight bool) bool {
 	dead := c.Dead()
-	return c.State == state.ChunkClosed && c.Synced >= c.Length && dead >= state.WorthIt &&
-		(dead >= int64(c.Length)/2 || tight && dead >= int64(c.Length)/10)
+	hasShare := dead >= int64(c.Length)/2 || (tight && dead >= int64(c.Length)/10)
+	return isFinal(c) && dead >= state.WorthIt && hasShare
 }
 
 // buildRequest builds a request with the file windows that have bytes in these chunks.

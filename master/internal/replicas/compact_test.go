@@ -81,7 +81,7 @@ func TestSlowMountHoldsUpNoCompaction(t *testing.T) {
 	shrink(nil)
 	synctest.Test(t, func(t *testing.T) {
 		c, began := newCompactor(&Manager{term: term.New(t.Context(), term.Config{State: machine})}), time.Now()
-		done := c.awaitEmptied(chunks, c.buildRequest(chunks), shrink)
+		done := c.awaitEmptied(chunks, c.buildRequest(chunks), shrink, c.m.term.Over)
 		if took := time.Since(began); done || took != compactLimit {
 			t.Errorf("after %v, done is %v", took, done)
 		}

@@ -18,8 +18,11 @@
 //   - coding.go has the settings for shards, and says what holds conversions up. coding_convert.go
 //     turns whole replicas into shards, and back; coding_census.go counts the coded chunks.
 //   - drain.go moves all chunks off a server that is to leave.
-//   - compact.go asks mounts to compact chunks that are mostly garbage. compact_merge.go asks a
-//     mount to merge chunks that are too small to become shards.
+//   - compact.go asks mounts to compact chunks that are mostly garbage. In the same loop,
+//     compact_merge.go finds the other chunks whose move pays, and compact_join.go the windows
+//     whose join pays (package upkeep). compact_upkeep.go has what these share.
+//   - reclaim.go frees garbage for 'lcfs compact'; reclaim_erase.go waits for the erasures, also
+//     when a local volume stops. stored.go says what the stored bytes are for.
 //   - freespace.go has snapshots dropped when disks run full. freespace_demand.go decides whether
 //     programs should wait for space; freespace_status.go reports the space that is left.
 //     freespace_share.go divides the disks among the volumes. freespace_recovery.go says whether
@@ -43,6 +46,8 @@
 //     use that room, and the status is not HEALTHY until the next one has ended. Counts also repeat
 //     by themselves, in a hundredth of the leader's time and at least hourly, since a mount may
 //     avoid a zone.
+//   - Merging, joining and Reclaim begin only with room to spare, and while a new chunk gets its
+//     replicas. So they cost no snapshot, no hold of a backup and no replica.
 //   - A mount's complaint alone never lowers the number of replicas.
 //   - A surplus replica is erased or replaced only after other servers with the wanted margin have
 //     just proven that their disks hold the chunk. Replicas on a server that is being drained do
@@ -89,8 +94,8 @@
 // and search snapshots until the term ends; each conversion under way has one more. Several
 // goroutines trim, each another chunk. Each proof for an erasure has a goroutine; at most maxProofs
 // are under way on one server. The leader calls Reconcile in a loop, from one goroutine.
-// DrainServer, Scrub and Refill run in their callers' goroutines, and end the goroutines that they
-// start.
+// DrainServer, Scrub, Reclaim and Refill run in their callers' goroutines, and end the goroutines
+// that they start. A count of the stored bytes has a goroutine of the term.
 //
 // Manager.mu guards the urgent chunks and the server that is being drained; another lock guards the
 // copy rate. Both are held for a few map operations, never while reading the state or calling an

@@ -28,8 +28,10 @@ func wantedSpareBytes(capacity uint64) int64 {
 func (m *Manager) LowOnSpace() bool { return m.lacksMargin(wantedSpareBytes) }
 
 // IsCrowded is LowOnSpace with a margin that comes before those of the volumes' shares.
-func (m *Manager) IsCrowded() bool {
-	return m.lacksMargin(func(capacity uint64) int64 { return max(int64(capacity/10), 3*wantedSpareBytes(capacity)) })
+func (m *Manager) IsCrowded() bool { return m.lacksMargin(crowdedMargin) }
+
+func crowdedMargin(capacity uint64) int64 {
+	return max(int64(capacity/10), 3*wantedSpareBytes(capacity))
 }
 
 // RoomAboveSpare returns the bytes that programs can write until the chunkservers have only their
@@ -65,6 +67,9 @@ type roomCount struct {
 }
 
 func (c roomCount) isShort() bool { return c.full > 0 && c.roomy < c.needed }
+
+// givesAllReplicas reports whether no outage costs a new chunk a replica.
+func (c roomCount) givesAllReplicas() bool { return !c.isOutage || c.roomy >= c.needed }
 
 func (m *Manager) countRoom(margin func(capacity uint64) int64) roomCount {
 	known, draining := m.servers.ListServers(), m.Draining()

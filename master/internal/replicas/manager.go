@@ -36,7 +36,8 @@ type Servers interface {
 
 // Mounts is the interface to the mounts, which have the keys that compaction needs.
 type Mounts interface {
-	// Compact asks mounts to move the live bytes out of chunks, and reports whether any mount can.
+	// Compact asks mounts to move the live bytes out of chunks, or to join small extents. It reports
+	// whether any mount can.
 	Compact(*wire.Compact) bool
 	// WithWriters returns the volumes that have a mount which can compact now.
 	WithWriters() map[lcfs.VolumeNumber]bool
@@ -72,6 +73,10 @@ type Manager struct {
 	unstored    atomic.Pointer[map[lcfs.VolumeNumber]int64] // see countUnstoredBytes
 	shares      shareCache
 	shareDemand spaceDemand // of the volumes beyond their shares
+
+	stored     storedCache
+	reclaiming atomic.Bool                   // Reclaim runs
+	shortGrace atomic.Pointer[time.Duration] // not nil: somebody waits for erasures; see awaitErasures
 
 	compactor  *compactor
 	converter  *converter

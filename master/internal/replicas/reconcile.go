@@ -66,10 +66,13 @@ func (m *Manager) finalizeReplicas() {
 }
 
 // eraseGarbage has garbage replicas deleted after a grace period, in which mounts may still read
-// them. There is no grace period if the chunk is empty or space is low. eraseGarbage reports
-// whether space is low.
+// them. There is no grace period if the chunk is empty or space is low, and a short one while
+// somebody waits for the space. eraseGarbage reports whether space is low.
 func (m *Manager) eraseGarbage() (short bool) {
-	known := m.servers.ListServers()
+	known, grace := m.servers.ListServers(), m.shortGrace.Load()
+	isDue := func(c *state.Chunk) bool {
+		return c.Length == 0 || (grace != nil && m.term.Now().Sub(time.Unix(0, c.Changed)) >= *grace)
+	}
 	short = m.isTight() || m.shareDemand.wasRefusedRecently(time.Now())
 	for id, s := range m.servers.Streams() {
 		usage := known[id].Usage
@@ -84,13 +87,13 @@ func (m *Manager) eraseGarbage() (short bool) {
 					after = e.Chunk
 					if hurry || e.After <= now {
 						due = append(due, e)
-					} else if c, ok := v.Chunk(e.Chunk); ok && c.Length == 0 {
+					} else if c, ok := v.Chunk(e.Chunk); ok && isDue(&c) {
 						due = append(due, e)
 					}
 				}
 			})
 			for _, e := range due {
-				more = s.Erase(&e) && more
+				more = s.Erase(&e, grace != nil) && more
 			}
 		}
 	}

@@ -98,7 +98,7 @@ func (r *Reporter) Status() *status.Cluster {
 	all := r.listMounts()
 	mountsOf := status.GroupMounts(all)
 	s := r.statusWith(mountsOf[""], r.listProjects(), r.listVolumes())
-	s.Mounts = all
+	s.Mounts, s.Stored = all, r.Replicas.Stored()
 	r.completeVolumes(s, mountsOf)
 	s.PlanUpgrade(status.Installation{})
 	return s

@@ -118,6 +118,9 @@ func Confine(self *local.Master, s *status.Cluster, n lcfs.VolumeNumber) *status
 	out.Partial = len(s.Volumes) > 0
 	out.VolumesHidden = len(s.Volumes) > 0
 	out.Reasons = status.WithoutVolumeNames(s.Reasons)
+	if out.Partial {
+		out.Stored = nil // it sums up all volumes
+	}
 	if n != lcfs.FirstVolume {
 		out = *status.New()
 		out.Health, out.OnlyVolume = s.Health, cmp.Or(row.Name, "(destroyed)")

@@ -31,6 +31,7 @@ var (
 	backupPrefix      = defineRecord("lineage/backup/")     // a value of restoredOption; see BackupIndexes
 	replacedPrefix    = defineRecord("lineage/replaced/")   // a master: "1"
 	hostPrefix        = defineRecord("host ")               // a server: the name of its machine
+	backupsAsked      = defineRecord("backups-asked")       // no prefix; see AskForBackups
 )
 
 // recordPrefixes has all those prefixes. MoveToCluster deletes the records, and keeps the settings.
@@ -119,6 +120,15 @@ func (v *View) RefuseSuspended(op string, kind lcfs.Kind, n lcfs.VolumeNumber) e
 	return lcfs.Errorf(op, kind, "the operator has suspended the volume %s", row.Name).
 		WithRemedy("try again after the operator has run 'lcfs volume set %s --resume'", row.Name)
 }
+
+// AskForBackups returns the command that makes each running master write its next automatic backup
+// now.
+func AskForBackups(now time.Time) Command {
+	return &SetOption{Name: backupsAsked, Value: strconv.FormatInt(now.UnixNano(), 10)}
+}
+
+// BackupsAsked returns a text that changes with each AskForBackups.
+func (v *View) BackupsAsked() string { return v.Option(backupsAsked) }
 
 // DefaultRecent is the number of recent snapshots that a cluster keeps until SetRecent changes it.
 const DefaultRecent = 60

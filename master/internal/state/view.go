@@ -370,11 +370,26 @@ func (v *View) ChunksInClass(k Class, after lcfs.ChunkID, limit int) []Chunk {
 func (v *View) WindowsUsingChunk(id lcfs.ChunkID, after Window, limit int) (windows []Window) {
 	v.r.scan(idKey(tUses, uint64(id)), nextKey(usesKey(id, after.Ino, after.Index)), func(k, _ []byte) bool {
 		if len(windows) < min(limit, MaxList) {
-			windows = append(windows, Window{lcfs.Ino(idAtEndOfKey(k[:len(k)-4])), be.Uint32(k[len(k)-4:])})
+			windows = append(windows, windowOfUsesKey(k))
 		}
 		return len(windows) < min(limit, MaxList)
 	})
 	return windows
+}
+
+// CountExtentsInChunk counts the extents of files in a chunk, for the next MaxList windows behind
+// after. If more is true, continue behind last.
+func (v *View) CountExtentsInChunk(id lcfs.ChunkID, after Window) (extents int64, last Window, more bool) {
+	windows := 0
+	v.r.scan(idKey(tUses, uint64(id)), nextKey(usesKey(id, after.Ino, after.Index)), func(k, val []byte) bool {
+		extents, last, windows = extents+int64(be.Uint32(val[1:])), windowOfUsesKey(k), windows+1
+		return windows < MaxList
+	})
+	return extents, last, windows == MaxList
+}
+
+func windowOfUsesKey(k []byte) Window {
+	return Window{lcfs.Ino(idAtEndOfKey(k[:len(k)-4])), be.Uint32(k[len(k)-4:])}
 }
 
 // Window is one window of a file.

@@ -8,7 +8,7 @@ import (
 
 // Commands returns the commands that ask a master.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{eventsCommand(), dashboardCommand(), setCommand(), scrubCommand(),
+	return []*cobra.Command{eventsCommand(), dashboardCommand(), setCommand(), scrubCommand(), compactCommand(),
 		drainCommand(), serverCommand(), snapshotCommand(), tokenCommand(), authorityCommand(), notifyCommand()}
 }
 

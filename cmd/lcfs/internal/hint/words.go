@@ -143,7 +143,7 @@ var foreignCommands = []struct{ phrases, advice string }{
 	{"repair|heal|fix|resilver|rebuild", "the cluster repairs by itself: 'lcfs status' shows the progress, and 'lcfs scrub' finds damage"},
 	{"scrub start|status|cancel", "'lcfs scrub' alone runs a scrub in the foreground, and Ctrl-C ends it; 'lcfs status' and 'lcfs events' show the damage that was found"},
 	{"cleanup|clean|tidy", "'lcfs clean-up' removes the files that were set aside; the cluster frees space by itself"},
-	{"gc|compact|trim|vacuum", "the cluster frees space by itself; 'lcfs snapshot list' shows what snapshots keep"},
+	{"gc|trim|vacuum|reclaim", "'lcfs compact' frees garbage now; 'lcfs snapshot list' shows what snapshots keep"},
 	{"passwd|password|passphrase, key|change passwd|password|passphrase", aboutPasswords},
 	{"cache clean|purge|flush|drop|prune|delete|remove|rm|reset|evict", "'lcfs cache clear' deletes the disk cache"},
 	{"cache list|ls|show|info|stats|usage", "'lcfs cache status' shows the disk cache"},

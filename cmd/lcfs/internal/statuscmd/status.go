@@ -82,6 +82,7 @@ func (s *statusReport) print(w io.Writer) error {
 	s.printRepair(w)
 	s.printCoding(w)
 	s.printSpace(w)
+	s.printStored(w)
 	s.printZones(w, time.Now())
 	s.printSnapshots(w)
 	s.printBackups(w, time.Now())

@@ -7,8 +7,36 @@ import (
 	"time"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/units"
 )
+
+// printStored prints what the stored bytes are for.
+func (s *statusReport) printStored(w io.Writer) {
+	sum := s.Stored
+	if sum == nil || sum.Total+sum.Quarantine == 0 {
+		return
+	}
+	size := func(bytes int64) string { return cli.Size(uint64(bytes)) }
+	fmt.Fprintf(w, "stored: %s: files %s, snapshots %s, garbage %s", size(sum.Total), size(sum.Files),
+		size(sum.Snapshots), size(sum.Garbage))
+	if sum.Backups > 0 {
+		fmt.Fprintf(w, ", backups %s", size(sum.Backups))
+	}
+	if sum.Erasing > 0 {
+		fmt.Fprintf(w, ", being erased %s", size(sum.Erasing))
+	}
+	if sum.OnDisks != sum.Total {
+		fmt.Fprintf(w, "; %s with all replicas", size(sum.OnDisks))
+	}
+	if sum.Quarantine > 0 {
+		fmt.Fprintf(w, "; quarantine %s", size(sum.Quarantine))
+	}
+	fmt.Fprintln(w)
+	if sum.Garbage >= max(lcfs.WindowSize, sum.Total/10) {
+		fmt.Fprintln(w, "  'lcfs compact' frees the garbage that no snapshot keeps")
+	}
+}
 
 // printSnapshots prints the number of snapshots, and the room that they take.
 func (s *statusReport) printSnapshots(w io.Writer) {
