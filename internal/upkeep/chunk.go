@@ -6,7 +6,7 @@ const (
 	chunkPrice = 128 << 10
 
 	// LeastWaste is the waste, in bytes, that the chunks of one move must have together. The move
-	// makes a chunk, too.
+	// makes up to six chunks, too.
 	LeastWaste = 16 * chunkPrice
 )
 

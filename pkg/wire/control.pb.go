@@ -4077,7 +4077,7 @@ type Compact struct {
 	Chunks  []uint64               `protobuf:"varint,1,rep,packed,name=chunks,proto3" json:"chunks,omitempty"`
 	Windows []*WindowRef           `protobuf:"bytes,2,rep,name=windows,proto3" json:"windows,omitempty"`
 	// An upkeep.Rest. Without chunks: join the windows' small extents, as far as that pays. With chunks: 0 forbids
-	// to reseal other bytes than theirs.
+	// to reseal other bytes than theirs, and to sort the bytes into several chunks.
 	Rest          uint32 `protobuf:"varint,3,opt,name=rest,proto3" json:"rest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -254,6 +254,28 @@ func testReplicas(t *testing.T) {
 	}
 }
 
+// TestGroups: each group of resealed bytes has its own chunk, and AnyGroup opens no further one.
+func TestGroups(t *testing.T) { harness.RunInVirtualTime(t, testGroups) }
+
+func testGroups(t *testing.T) {
+	c := chunktest.New(t.Errorf)
+	c.Trust = true
+	w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
+	defer w.Close()
+	done := make(chan error, 1)
+	for i, group := range []chunkio.Group{chunkio.Lasting, chunkio.Pieces, chunkio.Joined, chunkio.AnyGroup} {
+		j := newJob(lcfs.Ino(i+1), 0, 100, done)
+		j.Instead, j.Group = []meta.Extent{{Len: 100}}, group
+		w.Write(j)
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		if got, want := c.Count().Opened, min(i+1, 3); int(got) != want {
+			t.Errorf("after group %d, %d chunks are open, want %d", group, got, want)
+		}
+	}
+}
+
 // picky notes which servers are avoided when a chunk is opened.
 type picky struct {
 	*chunktest.Cluster

@@ -67,6 +67,7 @@ type Job struct {
 	Append  bool           // as in FileUpdate
 	Note    *handover.Note // as in FileUpdate
 	Instead []meta.Extent  // as in FileUpdate
+	Group   Group          // if Instead is set
 	Stored  *meta.Extent   // not nil: gets the extent of the only run before Done, and no file changes
 	Extents []meta.Extent  // not nil: gets the extents of the runs before Done
 	Own     bool           // large or part of something large: goes into a chunk of the file's own
@@ -99,9 +100,21 @@ type Job struct {
 // share.
 const spare = lcfs.Ino(1<<64 - 1)
 
-// compacted is the owner of the chunk for bytes that are sealed again. Such bytes are old and
-// likely to stay, so they get a chunk of their own.
-const compacted = spare - 1
+// Group sorts the bytes that are sealed again by the way in which they will become garbage. Each
+// group has its own chunk. Otherwise bytes that last would move whenever their neighbours have
+// gone, and each snapshot would keep a copy of them.
+type Group uint8
+
+// The values of Group.
+const (
+	AnyGroup Group = iota // room is short, or the bytes should fill one chunk
+	Lasting               // files and large pieces, which go when a program deletes them
+	Pieces                // small pieces of files that programs overwrite
+	Joined                // runs of such files, which go at their next join
+)
+
+// owner returns the owner of the group's chunk.
+func (g Group) owner() lcfs.Ino { return spare - 1 - lcfs.Ino(g) }
 
 // Writer puts jobs into open chunks. Writer is safe for concurrent use.
 type Writer struct {
@@ -217,7 +230,7 @@ func (w *Writer) pickChunk(j *Job) *chunk {
 	if j.Own {
 		owner = j.Ino
 	} else if j.Instead != nil {
-		owner = compacted
+		owner = w.chooseGroupOwner(j)
 	}
 	if c := w.findChunk(owner, j.Class); c != nil {
 		// A window of a large file begins a new chunk, so that it becomes a single extent.
@@ -230,7 +243,7 @@ func (w *Writer) pickChunk(j *Job) *chunk {
 		}
 		w.retireChunk(c)
 	}
-	if c := w.roomiestChunkIfFull(j); c != nil && owner != compacted {
+	if c := w.roomiestChunkIfFull(j); c != nil && j.Instead == nil {
 		return c
 	}
 	if !j.Own {
@@ -239,7 +252,7 @@ func (w *Writer) pickChunk(j *Job) *chunk {
 	var other *chunk
 	for _, c := range slices.Clone(w.chunks) {
 		switch {
-		case c.owner == 0 || c.owner == compacted || c.class != j.Class:
+		case c.owner == 0 || c.compacts || c.class != j.Class:
 		case c.room < j.size:
 			if c.jobs == 0 {
 				w.retireChunk(c)
@@ -255,6 +268,19 @@ func (w *Writer) pickChunk(j *Job) *chunk {
 		return other
 	}
 	return w.startChunk(owner, j.Class)
+}
+
+// chooseGroupOwner returns the owner of the chunk for bytes that are sealed again. Where room is
+// short, any such chunk will do. The caller holds mu.
+func (w *Writer) chooseGroupOwner(j *Job) lcfs.Ino {
+	if j.Group == AnyGroup || !w.full.IsZero() {
+		for _, c := range w.chunks {
+			if c.compacts && c.class == j.Class {
+				return c.owner
+			}
+		}
+	}
+	return j.Group.owner()
 }
 
 // findChunk returns the chunk of an owner for a class, or nil. The caller holds mu.
@@ -289,7 +315,8 @@ func (w *Writer) roomiestChunkIfFull(j *Job) (most *chunk) {
 // startChunk starts a chunk. The caller holds mu.
 func (w *Writer) startChunk(owner lcfs.Ino, class lcfs.StorageClass) *chunk {
 	now := time.Now()
-	c := &chunk{w: w, owner: owner, compacts: owner == compacted, class: class, room: chunkRoom,
+	isGroup := owner >= Joined.owner() && owner != spare
+	c := &chunk{w: w, owner: owner, compacts: isGroup, class: class, room: chunkRoom,
 		opened: now, lastCommit: now, wake: make(chan struct{}, 1), results: make(chan func() *failure, 2)}
 	w.chunks = append(w.chunks, c)
 	w.wg.Add(1)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/chunkio/chunktest"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
@@ -144,7 +145,7 @@ func testResealAndCodecs(t *testing.T) {
 			t.Fatalf("%s: %v; %d bytes are compressed, want %d", what, err, m.countCompressed(), want)
 		}
 	}
-	step("a move keeps each codec", d.Move(ctx, 2, fid, on, m.extents()), 250<<10)
+	step("a move keeps each codec", d.Move(ctx, 2, fid, on, m.extents(), chunkio.AnyGroup), 250<<10)
 	step("a mixture without the rule", d.Reseal(ctx, 2, fid, Rules{}, m.extents()), 0)
 	step("with the rule", d.Reseal(ctx, 2, fid, on, m.extents()), 300<<10)
 	step("compressed bytes without the rule", d.Reseal(ctx, 2, fid, Rules{}, m.extents()), 0)
@@ -170,7 +171,7 @@ func testMoveKeepsBorders(t *testing.T) {
 	m.write(0, 1<<20)
 	m.flush()
 	slice, before := m.extents()[0].Slice(lcfs.Range{Off: half, Len: 1<<20 - half}), c.Stored()
-	err := d.Move(t.Context(), 2, fid, Rules{}, []meta.Extent{slice})
+	err := d.Move(t.Context(), 2, fid, Rules{}, []meta.Extent{slice}, chunkio.AnyGroup)
 	if m.check(); err != nil || c.Stored()-before > slice.Weight()+half {
 		t.Errorf("%v: a slice of weight %d has taken %d bytes", err, slice.Weight(), c.Stored()-before)
 	}

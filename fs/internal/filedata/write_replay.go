@@ -29,7 +29,8 @@ func (d *Data) replayEntry(e logrecord.Entry) {
 	defer d.unpin(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.recordWriteForTakeover(e.FID, e.Mtime, Rules{Class: lcfs.StorageClass{Replicas: e.Replicas}, Compress: e.Compress})
+	class := lcfs.StorageClass{Replicas: e.Replicas} // the log lacks NoSnapshots, which costs only space
+	f.recordWriteForTakeover(e.FID, e.Mtime, Rules{Class: class, Compress: e.Compress})
 	for _, r := range e.Runs {
 		d.mem.add(f.party, f.write(r.Off, r.Bytes))
 	}

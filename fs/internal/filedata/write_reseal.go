@@ -18,8 +18,8 @@ import (
 // Reseal does not wait for memory: the memory may be full of writes that wait for the very space
 // that this compaction frees.
 func (d *Data) Reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, extents []meta.Extent) error {
-	return d.reseal(ctx, ino, fid, rules.Class, extents,
-		[]chunkio.Run{{Off: extents[0].Off, Compress: JoinedForm(extents, rules.Compress)}})
+	return d.reseal(ctx, &chunkio.Job{Ino: ino, FID: fid, Class: rules.Class, Instead: extents, Group: chunkio.Joined,
+		Runs: []chunkio.Run{{Off: extents[0].Off, Compress: JoinedForm(extents, rules.Compress)}}})
 }
 
 // JoinedForm returns the form that Reseal gives to the bytes of extents. It compresses them only if
@@ -40,7 +40,8 @@ func JoinedForm(extents []meta.Extent, ruleIsOn bool) chunkio.Compress {
 // Move is like Reseal, but each byte keeps its form: the masters have reserved room only for the
 // stored bytes, and must not be able to have plain bytes compressed. Compressed blocks also keep
 // their borders, because other blocks of the same bytes might shrink less.
-func (d *Data) Move(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, extents []meta.Extent) error {
+func (d *Data) Move(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules, extents []meta.Extent,
+	group chunkio.Group) error {
 	var runs []chunkio.Run
 	for i := range extents {
 		e, form := &extents[i], chunkio.CompressOf(&extents[i])
@@ -51,12 +52,13 @@ func (d *Data) Move(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rules Rules
 			runs = append(runs, chunkio.Run{Off: e.Off + head, Compress: form})
 		}
 	}
-	return d.reseal(ctx, ino, fid, rules.Class, extents, runs)
+	return d.reseal(ctx, &chunkio.Job{Ino: ino, FID: fid, Class: rules.Class, Instead: extents, Group: group,
+		Runs: runs})
 }
 
-// reseal writes the bytes of extents as these runs, which lack their Parts.
-func (d *Data) reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, class lcfs.StorageClass,
-	extents []meta.Extent, runs []chunkio.Run) error {
+// reseal writes the bytes of j.Instead as the job's runs, which lack their Parts.
+func (d *Data) reseal(ctx context.Context, j *chunkio.Job) error {
+	ino, fid, extents, runs := j.Ino, j.FID, j.Instead, j.Runs
 	r := extents[0].Range()
 	r.Len = extents[len(extents)-1].Range().End() - r.Off
 	b := d.pool.Get(int(r.Len))
@@ -73,14 +75,12 @@ func (d *Data) reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, class lcf
 		runs[i].Parts = [][]byte{b[runs[i].Off-r.Off : end-r.Off]}
 	}
 	done := make(chan error, 1)
-	d.writer.Write(&chunkio.Job{
-		Ino: ino, FID: fid, Mtime: d.cfg.Now().UnixNano(), Instead: extents, Class: class,
-		Runs: runs,
-		Done: func(err error) {
-			over()
-			done <- err
-		},
-	})
+	j.Mtime = d.cfg.Now().UnixNano()
+	j.Done = func(err error) {
+		over()
+		done <- err
+	}
+	d.writer.Write(j)
 	select {
 	case err := <-done:
 		return err

@@ -59,6 +59,17 @@ func (w window) span() lcfs.Range {
 
 func (w window) mustMove(e meta.Extent) bool { return w.chunks[e.Chunk] }
 
+// groupOf returns the group of a run that moves, in a file of this size.
+func (w window) groupOf(run []meta.Extent, size int64) chunkio.Group {
+	switch {
+	case w.rest == upkeep.Busy:
+		return chunkio.AnyGroup
+	case Span(run).Len < min(size, upkeep.SmallExtent):
+		return chunkio.Pieces
+	}
+	return chunkio.Lasting
+}
+
 // NewFragmented returns a short queue, which drops windows while it is full.
 func NewFragmented() Fragmented { return make(Fragmented, 64) }
 
@@ -179,7 +190,7 @@ func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
 			if w.chunks == nil {
 				err = d.joinRunAndPause(ctx, w, rules, run)
 			} else {
-				err = d.data.Move(ctx, w.ino, rec.FID, rules, run)
+				err = d.data.Move(ctx, w.ino, rec.FID, rules, run, w.groupOf(run, rec.Size))
 			}
 			if err != nil {
 				return err
@@ -348,7 +359,8 @@ func smallRunsOf(extents []meta.Extent, compress bool) (runs [][]meta.Extent) {
 		if filedata.JoinedForm(run, compress) == chunkio.Now || !isMostlyCompressed(run) {
 			runs = append(runs, run)
 		} else {
-			runs = append(runs, upkeep.Runs(run, func(e meta.Extent) bool { return e.Codec == 0 || e.Len <= sliver })...)
+			mayBePlain := func(e meta.Extent) bool { return e.Codec == 0 || e.Len <= sliver }
+			runs = append(runs, upkeep.Runs(run, mayBePlain)...)
 		}
 	}
 	return slices.DeleteFunc(runs, func(run []meta.Extent) bool { return !upkeep.IsLong(run) })

@@ -11,8 +11,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Compact asks mounts to move the live bytes out of chunks, or to join the small extents of windows.
-// It reports whether any mount can do so.
+// Compact asks mounts to move the live bytes out of chunks, or to join the small extents of
+// windows. It reports whether any mount can do so.
 func (vs *Volumes) Compact(c *wire.Compact) (ok bool) {
 	for all, part := range vs.splitByVolume(c) {
 		ok = all.compact(part) || ok

@@ -81,7 +81,7 @@ func (c *compactor) run() {
 			c.moving.Store(scan.live)
 			asks = c.buildRequest(chunks)
 			if hasRoom {
-				allowJoins(asks)
+				allowMoreRoom(asks)
 			}
 		} else {
 			c.moving.Store(0)

@@ -104,7 +104,8 @@ func (j *joiner) searchPage(round time.Time) (hasSearched bool) {
 				j.found = append(j.found, j.window)
 			}
 		})
-		if j.next, hasSearched = next, true; !more {
+		j.next, hasSearched = next, true
+		if !more {
 			j.next = meta.ExtentKey{}
 		}
 	})

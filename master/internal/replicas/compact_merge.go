@@ -160,12 +160,17 @@ func isWorthMerging(c *state.Chunk) bool {
 }
 
 // mergeBatch has the mounts empty the chunks of a batch, and reports whether they did. The holders
-// of the files' leases do that, unless the move pays only if all bytes land in one chunk.
+// of the files' leases do that, unless the move pays only if the bytes land in few chunks.
 func (g *merger) mergeBatch(key batchKey, b *mergeBatch) bool {
 	m := g.c.m
-	ask := func(r *wire.Compact) bool { return m.mounts.Compact(allowJoins(r)) }
-	if key.forCoding || b.unused < b.live {
-		ask = func(r *wire.Compact) bool { return m.mounts.Merge(r, g.turn) }
+	ask := func(r *wire.Compact) bool {
+		if !key.forCoding {
+			allowMoreRoom(r)
+		}
+		if key.forCoding || b.unused < b.live {
+			return m.mounts.Merge(r, g.turn)
+		}
+		return m.mounts.Compact(r)
 	}
 	mustStop := func() bool { return !g.c.hasRoomForUpkeep() }
 	for chunks := range slices.Chunk(b.chunks, mergeAtOnce) {

@@ -39,11 +39,9 @@ func (c *compactor) hasRoomForUpkeep() bool {
 	return !c.lacksSpace() && !room.isShort() && room.givesAllReplicas()
 }
 
-// allowJoins lets a mount join the runs that a compaction would only move in part.
-func allowJoins(r *wire.Compact) *wire.Compact {
-	r.Rest = uint32(upkeep.Resting)
-	return r
-}
+// allowMoreRoom lets a mount sort the bytes of a compaction into several chunks, and join the runs
+// that it would only move in part.
+func allowMoreRoom(r *wire.Compact) { r.Rest = uint32(upkeep.Resting) }
 
 func bytesOf(c *state.Chunk) upkeep.Chunk {
 	return upkeep.Chunk{Length: int64(c.Length), Live: c.Live, Kept: c.Kept}

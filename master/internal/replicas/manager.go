@@ -36,8 +36,8 @@ type Servers interface {
 
 // Mounts is the interface to the mounts, which have the keys that compaction needs.
 type Mounts interface {
-	// Compact asks mounts to move the live bytes out of chunks, or to join small extents. It reports
-	// whether any mount can.
+	// Compact asks mounts to move the live bytes out of chunks, or to join small extents. It
+	// reports whether any mount can.
 	Compact(*wire.Compact) bool
 	// WithWriters returns the volumes that have a mount which can compact now.
 	WithWriters() map[lcfs.VolumeNumber]bool

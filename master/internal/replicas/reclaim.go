@@ -131,9 +131,9 @@ func hasGarbageToReclaim(c *state.Chunk) bool {
 	return c.Dead() > int64(c.Length)/reclaimShare
 }
 
-// isInSnapshot reports whether a snapshot would keep a chunk after its live bytes have moved. If any
-// has these bytes, the newest one has. A few windows tell that, as a chunk has the bytes of one
-// class, and its first files come first.
+// isInSnapshot reports whether a snapshot would keep a chunk after its live bytes have moved. If
+// any has these bytes, the newest one has. The first few windows tell that: a chunk has the bytes
+// of one class, and older files have lower inode numbers.
 func (m *Manager) isInSnapshot(c *state.Chunk, snapshots []state.Snapshot) (yes bool) {
 	const sample = 8
 	var newest state.Snapshot
@@ -148,11 +148,15 @@ func (m *Manager) isInSnapshot(c *state.Chunk, snapshots []state.Snapshot) (yes 
 	isOlder := c.State == state.ChunkClosed && c.Changed <= newest.Taken
 	m.term.View(func(v *state.View) {
 		past, exists := v.At(newest.Number)
+		if !exists || !v.IsIndexed() { // in doubt, the chunk stays
+			yes = true
+			return
+		}
 		hasWindow := func(w state.Window) bool {
 			extents, _ := past.Extents(w.Ino, w.Index, 0)
 			return slices.ContainsFunc(extents, func(e meta.Extent) bool { return e.Chunk == c.ID })
 		}
-		yes = exists && slices.ContainsFunc(v.WindowsUsingChunk(c.ID, state.Window{}, sample),
+		yes = slices.ContainsFunc(v.WindowsUsingChunk(c.ID, state.Window{}, sample),
 			func(w state.Window) bool {
 				file, _ := v.Inode(w.Ino)
 				return !v.Rules(file.Project()).NoSnapshots && (isOlder || hasWindow(w))
@@ -186,7 +190,8 @@ func (r *reclaimRun) moveChunks(chunks []state.Chunk) (unmoved int64, why string
 			hindrances[volume] = hindrance
 		}
 		left, garbage := r.m.sumUnemptied(batch)
-		if unmoved += garbage; left > 0 {
+		unmoved += garbage
+		if left > 0 {
 			why = cmp.Or(why, hindrance, status.UnmovedByMount)
 		}
 		r.update(func(report *status.Reclaim) { report.Moved += max(0, live-left) })
@@ -206,9 +211,10 @@ func (r *reclaimRun) moveBatch(volume lcfs.VolumeNumber, chunks []lcfs.ChunkID, 
 		return status.UnmovedOutage
 	}
 	if lacksRoom() {
-		if r.eraseChunks(); lacksRoom() {
-			return status.UnmovedNoRoom
-		}
+		r.eraseChunks()
+	}
+	if lacksRoom() {
+		return status.UnmovedNoRoom
 	}
 	r.beginStep(status.ReclaimMoving)
 	if !m.compactor.emptyChunks(chunks, m.mounts.Compact, func() bool { return r.ctx.Err() != nil }) {

@@ -74,7 +74,8 @@ func (m *Manager) countEraseOrders(below lcfs.ChunkID) (n int64) {
 				page := v.EraseOrders(id, after, term.PageSize)
 				more = len(page) == term.PageSize
 				for _, e := range page {
-					if after = e.Chunk; e.Chunk < below {
+					after = e.Chunk
+					if e.Chunk < below {
 						n++
 					}
 				}
