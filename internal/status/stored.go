@@ -4,7 +4,7 @@ package status
 // add up to Total. All of these count one replica of each chunk.
 type Stored struct {
 	Total     int64 `json:"total"`
-	Files     int64 `json:"files"`     // bytes that clones share count once
+	Files     int64 `json:"files"`     // clones count each, up to their chunk's length
 	Snapshots int64 `json:"snapshots"` // that no file has
 	Garbage   int64 `json:"garbage"`   // in chunks that files or snapshots use
 	Backups   int64 `json:"backups"`   // chunks that only backups of the masters or an offsite run hold
@@ -49,7 +49,9 @@ type ReclaimRest struct {
 	Snapshots  int64  `json:"snapshots"` // garbage in chunks that snapshots keep
 	Backups    int64  `json:"backups"`   // as in Stored
 	Scattered  int64  `json:"scattered"` // garbage in chunks that have too little for a move
+	Shared     int64  `json:"shared"`    // garbage in chunks with bytes that clones share
+	New        int64  `json:"new"`       // unused bytes that have come up during the run
 	Unmoved    int64  `json:"unmoved"`   // garbage in chunks whose live bytes should have moved
 	WhyUnmoved string `json:"why_unmoved,omitempty"`
-	Unerased   int64  `json:"unerased"` // Stored.Erasing
+	Unerased   int64  `json:"unerased"` // chunks that should be gone
 }

@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/fs"
 	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -153,5 +155,57 @@ func TestCompactInOutage(t *testing.T) {
 		if r := c.compact(); r.Moved != 0 || r.Rest.WhyUnmoved != status.UnmovedOutage {
 			c.Errorf("without a chunkserver: %+v", r)
 		}
+	})
+}
+
+// TestCompactBesideProgram: the garbage that a program makes meanwhile is no failure of the run, and
+// no snapshot is to blame.
+func TestCompactBesideProgram(t *testing.T) {
+	runOn(t, localVolume, func(c *cluster) {
+		p, done := newMailArchive(c), make(chan struct{})
+		go func() {
+			defer close(done)
+			for range 10 {
+				time.Sleep(3 * time.Second)
+				p.save("build", 2*mib)
+				c.must(c.volume.Persist(bg))
+			}
+		}()
+		r := c.compact()
+		<-done
+		c.expectAbout("freed", r.Freed, deletedMail)
+		if r.Rest.New == 0 || r.Rest != (status.ReclaimRest{Scattered: r.Rest.Scattered, New: r.Rest.New}) {
+			c.Errorf("the rest is %+v", r.Rest)
+		}
+	})
+}
+
+func TestCompactSparesClones(t *testing.T) {
+	runOn(t, localVolume, func(c *cluster) {
+		p := newMailArchive(c)
+		p.save("original", 256*kib)
+		c.must(c.volume.Persist(bg))
+		p.clone("original", "copy")
+		c.must(c.volume.Persist(bg))
+		if r := c.compact(); r.Moved != 0 || r.Rest.Shared == 0 {
+			c.Errorf("beside a clone: %+v", r)
+		}
+	})
+}
+
+// TestCompactInScratchProject: only a snapshot from before the project's rule keeps its chunks.
+func TestCompactInScratchProject(t *testing.T) {
+	runOn(t, localVolume, func(c *cluster) {
+		project, err := c.volume.CreateProject(bg, lcfs.RootIno, "mail", 0o755, fs.Caller{}, fs.ProjectChange{})
+		c.must(err)
+		p := newMailArchive(c)
+		c.takeSnapshot("with")
+		c.must(c.volume.SetProject(bg, project, fs.ProjectChange{Snapshots: new(false)}))
+		c.takeSnapshot("without")
+		if r := c.compact(); r.Moved != 0 {
+			c.Errorf("beside a snapshot with the project: %+v", r)
+		}
+		c.deleteSnapshot("with")
+		c.expectFreed(p)
 	})
 }

@@ -118,22 +118,18 @@ func (j *joiner) judgeWindow(w state.Window, mounted map[lcfs.VolumeNumber]bool)
 	var extents []meta.Extent
 	chunks, now := map[lcfs.ChunkID]bool{}, j.m.recentSurvey()
 	var lastWrite int64
-	mayJoin := !j.stuck.isWaiting(w)
-	for from, more := int64(0), true; more && mayJoin; {
-		j.m.term.View(func(v *state.View) {
-			var page []meta.Extent
-			page, more = v.Extents(w.Ino, w.Index, from)
-			for _, e := range page {
-				extents, from = append(extents, e), e.Off+1
-				if !chunks[e.Chunk] {
-					c, _ := v.Chunk(e.Chunk)
-					chunks[e.Chunk], lastWrite = true, max(lastWrite, c.Changed)
-					mayJoin = mayJoin && mounted[c.Volume] && allowsJoin(&c, &now)
-				}
-				mayJoin = mayJoin && e.Origin == lcfs.FID{}
-			}
-		})
-	}
+	mayJoin := !j.stuck.isWaiting(w) && j.m.eachExtent(w, func(v *state.View, e *meta.Extent) bool {
+		extents = append(extents, *e)
+		if e.Origin != (lcfs.FID{}) {
+			return false
+		}
+		if chunks[e.Chunk] {
+			return true
+		}
+		c, _ := v.Chunk(e.Chunk)
+		chunks[e.Chunk], lastWrite = true, max(lastWrite, c.Changed)
+		return mounted[c.Volume] && allowsJoin(&c, &now)
+	})
 	rest := upkeep.Resting
 	if j.m.term.Now().Sub(time.Unix(0, lastWrite)) >= upkeep.DormantAfter {
 		rest = upkeep.Dormant

@@ -7,6 +7,7 @@ import (
 	"lcfs/internal/upkeep"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
 )
 
@@ -73,6 +74,21 @@ func (m *Manager) withOverhead(c *state.Chunk) *state.Chunk {
 // overheadOf estimates the bytes that a chunk needs beyond the weight of its extents.
 func overheadOf(bytes, extents int64) int64 {
 	return lcfs.ChunkHeaderSize + (extents+bytes/lcfs.BlockSize)*lcfs.BlockOverhead
+}
+
+// eachExtent calls f for the extents of a window, and reports whether f has always returned true.
+func (m *Manager) eachExtent(w state.Window, f func(*state.View, *meta.Extent) bool) (isComplete bool) {
+	isComplete = true
+	for from, more := int64(0), true; more && isComplete; {
+		m.term.View(func(v *state.View) {
+			var page []meta.Extent
+			page, more = v.Extents(w.Ino, w.Index, from)
+			for i := 0; i < len(page) && isComplete; i++ {
+				isComplete, from = f(v, &page[i]), page[i].Off+1
+			}
+		})
+	}
+	return isComplete
 }
 
 // emptyChunks asks for one request after another, until the chunks have no live bytes. It reports

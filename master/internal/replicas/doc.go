@@ -21,8 +21,9 @@
 //   - compact.go asks mounts to compact chunks that are mostly garbage. In the same loop,
 //     compact_merge.go finds the other chunks whose move pays, and compact_join.go the windows
 //     whose join pays (package upkeep). compact_upkeep.go has what these share.
-//   - reclaim.go frees garbage for 'lcfs compact'; reclaim_erase.go waits for the erasures, also
-//     when a local volume stops. stored.go says what the stored bytes are for.
+//   - reclaim.go frees garbage for 'lcfs compact', and reclaim_judge.go says what holds the rest.
+//     reclaim_erase.go waits for the erasures, also when a local volume stops. stored.go says what
+//     the stored bytes are for.
 //   - freespace.go has snapshots dropped when disks run full. freespace_demand.go decides whether
 //     programs should wait for space; freespace_status.go reports the space that is left.
 //     freespace_share.go divides the disks among the volumes. freespace_recovery.go says whether

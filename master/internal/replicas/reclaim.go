@@ -11,12 +11,10 @@ import (
 	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/meta"
 )
 
 const (
 	reclaimNews  = 500 * time.Millisecond // between two progress reports
-	reclaimShare = 20                     // a chunk needs so large a share of garbage: a twentieth
 	reclaimGrace = 20 * time.Second       // for mounts that still read the old place of bytes
 	backupLate   = 30 * time.Second       // for the next master's new backup
 )
@@ -25,6 +23,9 @@ const (
 type reclaimRun struct {
 	m   *Manager
 	ctx context.Context
+
+	targets       map[lcfs.ChunkID]int64 // the chunks that should go, with their unused bytes
+	isRenewalLate bool                   // a master has not written the backup that the run has asked for
 
 	mu     sync.Mutex
 	report status.Reclaim
@@ -40,7 +41,7 @@ func (m *Manager) Reclaim(ctx context.Context, send func(r status.Reclaim, done 
 	defer m.reclaiming.Store(false)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	r, done := &reclaimRun{m: m, ctx: ctx}, make(chan struct{})
+	r, done := &reclaimRun{m: m, ctx: ctx, targets: map[lcfs.ChunkID]int64{}}, make(chan struct{})
 	go func() {
 		r.run()
 		close(done)
@@ -59,7 +60,7 @@ func (m *Manager) Reclaim(ctx context.Context, send func(r status.Reclaim, done 
 			}
 		case <-done:
 			if m.term.Over() {
-				return lcfs.Errorf(op, lcfs.Unavailable, "another master leads now")
+				return lcfs.Errorf(op, lcfs.Unavailable, "the leader has stopped or changed").WithRemedy("run it again")
 			}
 			return cmp.Or(ctx.Err(), send(r.report, true))
 		}
@@ -79,35 +80,59 @@ func (r *reclaimRun) beginStep(step string) {
 func (r *reclaimRun) run() {
 	r.beginStep(status.ReclaimSearching)
 	r.m.awaitDeletions(r.ctx)
-	before := r.m.countStored()
-	chunks, rest := r.chooseChunks()
-	rest.Unmoved, rest.WhyUnmoved = r.moveChunks(chunks)
+	rest := status.ReclaimRest{WhyUnmoved: r.moveChunks(r.chooseChunks())}
 	r.eraseChunks()
-	after := r.m.addQuarantine(r.m.countStored())
-	rest.Backups, rest.Unerased = after.Backups, after.Erasing
-	rest.Snapshots = max(0, after.Garbage-rest.Scattered-rest.Unmoved)
-	rest.Scattered = min(rest.Scattered, after.Garbage)
+	freed := r.countRest(&rest)
+	stored := r.m.addQuarantine(r.m.countStored())
 	r.update(func(report *status.Reclaim) {
-		report.Step, report.Rest, report.Stored = "", rest, after
-		report.Freed = max(0, before.Unused()-after.Unused())
+		report.Step, report.Freed, report.Rest, report.Stored = "", freed, rest, stored
 	})
 }
 
-// chooseChunks returns the chunks to empty, by volume, and counts the garbage that is too
-// scattered. It closes the open ones.
-func (r *reclaimRun) chooseChunks() (chunks []state.Chunk, rest status.ReclaimRest) {
-	m := r.m
-	var snapshots []state.Snapshot
-	m.term.View(func(v *state.View) { snapshots = v.Snapshots() })
-	m.eachChunk(func(c *state.Chunk) {
-		_, _, garbage := splitChunk(c)
+// countRest says what holds the unused bytes of all chunks, and returns the bytes that the run has
+// freed.
+func (r *reclaimRun) countRest(rest *status.ReclaimRest) (freed int64) {
+	judge := newGarbageJudge(r.m)
+	r.m.eachChunk(func(c *state.Chunk) {
+		_, isTarget := r.targets[c.ID]
+		delete(r.targets, c.ID)
+		_, _, bytes := splitChunk(c)
+		count := &rest.New
 		switch {
-		case c.State == state.ChunkDoomed || c.IsHeld() || garbage == 0:
-		case r.ctx.Err() != nil || m.isInSnapshot(c, snapshots):
-		case !hasGarbageToReclaim(c) || !hasGarbageToReclaim(m.withOverhead(c)):
-			rest.Scattered += garbage
+		case bytes == 0 || r.ctx.Err() != nil:
+		case c.IsHeld():
+			count = &rest.Backups
+		case c.State == state.ChunkDoomed && isTarget:
+			count = &rest.Unerased
+		case c.State == state.ChunkDoomed:
+		case isTarget && c.Live > 0:
+			count = &rest.Unmoved
 		default:
-			chunks = append(chunks, *c)
+			count = cmp.Or(judge.findHolder(c, rest), count)
+		}
+		*count += bytes
+	})
+	if rest.Unmoved == 0 {
+		rest.WhyUnmoved = ""
+	} else if rest.WhyUnmoved == "" {
+		rest.WhyUnmoved = status.UnmovedByMount
+	}
+	for _, unused := range r.targets { // these are gone
+		freed += unused
+	}
+	return freed
+}
+
+// chooseChunks sets the targets, and returns those to empty, by volume. It closes the open ones.
+func (r *reclaimRun) chooseChunks() (chunks []state.Chunk) {
+	m, judge := r.m, newGarbageJudge(r.m)
+	m.eachChunk(func(c *state.Chunk) {
+		switch _, _, unused := splitChunk(c); {
+		case unused == 0 || r.ctx.Err() != nil:
+		case c.State == state.ChunkDoomed || c.IsHeld():
+			r.targets[c.ID] = unused
+		case judge.findHolder(c, &status.ReclaimRest{}) == nil:
+			r.targets[c.ID], chunks = unused, append(chunks, *c)
 		}
 	})
 	for _, c := range chunks {
@@ -119,55 +144,11 @@ func (r *reclaimRun) chooseChunks() (chunks []state.Chunk, rest status.ReclaimRe
 		}
 	}
 	slices.SortStableFunc(chunks, func(a, b state.Chunk) int { return cmp.Compare(a.Volume, b.Volume) })
-	return chunks, rest
+	return chunks
 }
 
-// hasGarbageToReclaim reports whether a chunk's garbage is worth a move that the operator asks for.
-// Moved shards are whole replicas for a while, so they need as much garbage as ever.
-func hasGarbageToReclaim(c *state.Chunk) bool {
-	if c.Coded() {
-		return isWorthCompacting(c, false)
-	}
-	return c.Dead() > int64(c.Length)/reclaimShare
-}
-
-// isInSnapshot reports whether a snapshot would keep a chunk after its live bytes have moved. If
-// any has these bytes, the newest one has. The first few windows tell that: a chunk has the bytes
-// of one class, and older files have lower inode numbers.
-func (m *Manager) isInSnapshot(c *state.Chunk, snapshots []state.Snapshot) (yes bool) {
-	const sample = 8
-	var newest state.Snapshot
-	for _, s := range snapshots {
-		if s.Scope.Includes(c.Volume) && !s.Going {
-			newest = s
-		}
-	}
-	if c.Kept > 0 || newest.Number == 0 {
-		return c.Kept > 0
-	}
-	isOlder := c.State == state.ChunkClosed && c.Changed <= newest.Taken
-	m.term.View(func(v *state.View) {
-		past, exists := v.At(newest.Number)
-		if !exists || !v.IsIndexed() { // in doubt, the chunk stays
-			yes = true
-			return
-		}
-		hasWindow := func(w state.Window) bool {
-			extents, _ := past.Extents(w.Ino, w.Index, 0)
-			return slices.ContainsFunc(extents, func(e meta.Extent) bool { return e.Chunk == c.ID })
-		}
-		yes = slices.ContainsFunc(v.WindowsUsingChunk(c.ID, state.Window{}, sample),
-			func(w state.Window) bool {
-				file, _ := v.Inode(w.Ino)
-				return !v.Rules(file.Project()).NoSnapshots && (isOlder || hasWindow(w))
-			})
-	})
-	return yes
-}
-
-// moveChunks has the mounts empty the chunks. It returns the garbage in those that they have not
-// emptied, and the first reason.
-func (r *reclaimRun) moveChunks(chunks []state.Chunk) (unmoved int64, why string) {
+// moveChunks has the mounts empty the chunks. It returns the first reason why they have not.
+func (r *reclaimRun) moveChunks(chunks []state.Chunk) (why string) {
 	var total int64
 	for _, c := range chunks {
 		total += c.Live
@@ -189,31 +170,31 @@ func (r *reclaimRun) moveChunks(chunks []state.Chunk) (unmoved int64, why string
 		if hindrance != status.UnmovedByMount { // other files may do better
 			hindrances[volume] = hindrance
 		}
-		left, garbage := r.m.sumUnemptied(batch)
-		unmoved += garbage
-		if left > 0 {
-			why = cmp.Or(why, hindrance, status.UnmovedByMount)
-		}
-		r.update(func(report *status.Reclaim) { report.Moved += max(0, live-left) })
+		why = cmp.Or(why, hindrance)
+		r.m.term.View(func(v *state.View) {
+			for _, id := range batch {
+				c, _ := v.Chunk(id)
+				live -= c.Live
+			}
+		})
+		r.update(func(report *status.Reclaim) { report.Moved += max(0, live) })
 	}
-	return unmoved, why
+	return why
 }
 
-// moveBatch returns the reason if the chunks may not be empty. The move must not make the cluster
-// drop a snapshot or the hold of a backup.
+// moveBatch returns the reason if the chunks may not be empty.
 func (r *reclaimRun) moveBatch(volume lcfs.VolumeNumber, chunks []lcfs.ChunkID, live int64) (hindrance string) {
 	m := r.m
-	lacksRoom := func() bool { return m.RoomAboveSpare() < live+lcfs.MaxChunkSize }
 	if !m.mounts.WithWriters()[volume] {
 		return status.UnmovedNoMount
 	}
 	if !m.countRoom(wantedSpareBytes).givesAllReplicas() {
 		return status.UnmovedOutage
 	}
-	if lacksRoom() {
+	if r.lacksRoom(live) {
 		r.eraseChunks()
 	}
-	if lacksRoom() {
+	if r.lacksRoom(live) {
 		return status.UnmovedNoRoom
 	}
 	r.beginStep(status.ReclaimMoving)
@@ -223,17 +204,17 @@ func (r *reclaimRun) moveBatch(volume lcfs.VolumeNumber, chunks []lcfs.ChunkID, 
 	return ""
 }
 
-// sumUnemptied sums up the chunks that still have live bytes.
-func (m *Manager) sumUnemptied(chunks []lcfs.ChunkID) (live, garbage int64) {
-	m.term.View(func(v *state.View) {
-		for _, id := range chunks {
-			if c, _ := v.Chunk(id); c.Live > 0 {
-				_, _, dead := splitChunk(&c)
-				live, garbage = live+c.Live, garbage+dead
-			}
-		}
+// lacksRoom reports whether a move might make the cluster drop a snapshot or the hold of a backup.
+// If a hold outlasts the run, the old chunks stay, so the move needs as much room as any upkeep.
+func (r *reclaimRun) lacksRoom(live int64) bool {
+	var isHeld bool
+	r.m.term.View(func(v *state.View) {
+		isHeld = slices.ContainsFunc(v.Backups(), func(b state.Backup) bool { return !b.Automatic && !b.Lapsed })
 	})
-	return live, garbage
+	if isHeld || r.isRenewalLate {
+		return r.m.countRoom(func(capacity uint64) int64 { return crowdedMargin(capacity) + live }).isShort()
+	}
+	return r.m.RoomAboveSpare() < live+lcfs.MaxChunkSize
 }
 
 func (r *reclaimRun) eraseChunks() {
@@ -276,6 +257,7 @@ func (r *reclaimRun) renewBackups() {
 				}
 			}
 		})
+		r.isRenewalLate = left > 0
 		return left
 	})
 }

@@ -25,10 +25,11 @@ func compactCommand() *cobra.Command {
 than 5 % garbage, and the chunkservers erase the chunk. The cluster does that by itself once half of a chunk is
 garbage. Run this on a master, or beside a local volume, while the volume is mounted for writing.
 
-The command deletes no file and no snapshot, and leaves the chunks of snapshots alone. If the automatic backups of the
-masters hold chunks, it has the next ones written early. It says what it has freed, and what holds the rest.
+The command deletes no file and no snapshot, and leaves the chunks of snapshots and clones alone. It shortens
+erase-after to 20 s. If the masters' automatic backups hold the old chunks, it has the next ones written early, which
+replace the oldest. If 'lcfs backup' holds them, the moved bytes are stored twice until you run that again.
 
-Exit status 0: only snapshots, backups and scattered garbage hold the rest; 1: chunks were not emptied or erased.`,
+It says what it has freed, and what holds the rest. Exit status 1: chunks that could go were not emptied or erased.`,
 		Example: "  lcfs compact\n  lcfs compact --json", Args: cli.ExactArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, done, err := a.DialLocal()
@@ -38,7 +39,7 @@ Exit status 0: only snapshots, backups and scattered garbage hold the rest; 1: c
 			defer done()
 			r, err := followReclaim(cmd, c)
 			if err != nil {
-				return cli.Fail("compact", err, "run it again")
+				return cli.Fail("compact", err, "")
 			}
 			if asJSON {
 				return cmp.Or(cli.PrintJSON(cmd.OutOrStdout(), r), reclaimExitError(&r.Rest))
@@ -90,10 +91,12 @@ func printReclaim(w io.Writer, r *status.Reclaim) error {
 		bytes int64
 		text  string
 	}{
-		{r.Stored.Snapshots, "of old data stay for snapshots: see 'lcfs snapshot list'"},
-		{r.Rest.Snapshots, "of garbage lie in chunks that snapshots keep: delete the snapshots, and run this again"},
-		{r.Rest.Backups, "of old chunks stay for backups of the masters or an offsite run, until the next one " +
-			"or the end of backup-hold"},
+		{r.Stored.Snapshots, "of old data stay for snapshots: see 'lcfs snapshot list'; recent ones go within an hour"},
+		{r.Rest.Snapshots, "of garbage lie in chunks that snapshots keep"},
+		{r.Rest.Backups, "of old chunks stay for backups of the masters: they go after the next 'lcfs backup', " +
+			"automatic backup or offsite run"},
+		{r.Rest.Shared, "of garbage lie beside bytes that clones share, which a move would multiply"},
+		{r.Rest.New, "have become unused meanwhile"},
 		{r.Rest.Scattered, "of garbage lie in chunks that have too little of it for a move"},
 		{r.Rest.Unmoved, "of garbage lie in chunks whose files have not moved"},
 		{r.Rest.Unerased, "of unused chunks are not erased yet"},
@@ -112,10 +115,10 @@ func reclaimExitError(rest *status.ReclaimRest) error {
 	switch {
 	case rest.WhyUnmoved == status.UnmovedNoMount:
 		return fail("only a mount can move files, and a volume has none that may write",
-			"mount the volume, and run this again")
+			"mount each volume, and run this again")
 	case rest.WhyUnmoved == status.UnmovedNoRoom:
-		return fail("the disks are too full to move files without the risk that snapshots go",
-			"the cluster now compacts by itself, one chunk at a time; or add a disk")
+		return fail("the disks are too full to store the moved files twice, so a snapshot or a backup might go",
+			"delete files and their snapshots, or add a disk")
 	case rest.WhyUnmoved == status.UnmovedOutage:
 		return fail("moved files would get too few replicas, as a chunkserver is away or full", "see 'lcfs status'")
 	case rest.WhyUnmoved != "":
