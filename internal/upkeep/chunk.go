@@ -3,7 +3,7 @@ package upkeep
 const (
 	// chunkPrice is the waste, in bytes, for which a chunk counts. It takes a row on each master,
 	// two files on each of its servers, and a request of each reader.
-	chunkPrice = 128 << 10
+	chunkPrice = 64 << 10
 
 	// LeastWaste is the waste, in bytes, that the chunks of one move must have together. The move
 	// makes up to six chunks, too.

@@ -46,7 +46,10 @@ func JoinPays(run []meta.Extent, rest Rest) bool {
 		waste += wasteOf(&run[i], rest)
 		length += int64(run[i].Len)
 	}
-	return IsLong(run) && 2*waste >= length
+	if rest == Busy {
+		return IsLong(run) && length <= int64(len(run))*page/2
+	}
+	return IsLong(run) && waste/2 >= length-waste
 }
 
 // JoinPaysAfterMove reports whether the join of a resting run would pay once some of its extents
@@ -67,8 +70,6 @@ func IsLong(run []meta.Extent) bool { return len(run) >= fewSmall }
 
 func wasteOf(e *meta.Extent, rest Rest) int64 {
 	switch {
-	case rest == Busy:
-		return page / 4
 	case !isSmallWrite(e):
 		return 0
 	case rest == Dormant:

@@ -55,16 +55,16 @@ func TestJoinPays(t *testing.T) {
 		run  []meta.Extent
 		from Rest
 	}{
-		"the lines of a log":     {alternate(write(100), 0), Busy},
-		"a few lines":            {alternate(write(100), 0)[:fewSmall-1], never},
-		"all pages":              {alternate(write(page), 0), Resting},
-		"half of the pages":      {alternate(write(page), page), Resting},
-		"half of larger pages":   {alternate(write(4*page), 4*page), Resting},
-		"a third of the pages":   {alternate(write(page), 2*page), Dormant},
-		"a byte in each page":    {alternate(write(1), page-1), Busy},
-		"compressed pages":       {alternate(with(write(page), compress), 0), Resting},
-		"compressed blocks":      {alternate(with(write(lcfs.BlockSize), compress), 0), never},
-		"the pages of an origin": {alternate(with(write(page), func(e *meta.Extent) { e.Origin[0] = 1 }), 0), never},
+		"the lines of a log":         {alternate(write(100), 0), Busy},
+		"a few lines":                {alternate(write(100), 0)[:fewSmall-1], never},
+		"all pages":                  {alternate(write(page), 0), Resting},
+		"two thirds of the pages":    {alternate(write(2*page), page), Resting},
+		"the same with larger pages": {alternate(write(8*page), 4*page), Resting},
+		"half of the pages":          {alternate(write(page), page), Dormant},
+		"a byte in each page":        {alternate(write(1), page-1), Busy},
+		"compressed pages":           {alternate(with(write(page), compress), 0), Resting},
+		"compressed blocks":          {alternate(with(write(lcfs.BlockSize), compress), 0), never},
+		"the pages of an origin":     {alternate(with(write(page), func(e *meta.Extent) { e.Origin[0] = 1 }), 0), never},
 	} {
 		for rest := Busy; rest <= Dormant; rest++ {
 			if got := JoinPays(c.run, rest); got != (rest >= c.from) {

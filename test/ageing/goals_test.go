@@ -63,7 +63,7 @@ func (c *cluster) expectStored(what string, limit int64) {
 // testDatabase: a program changes a few pages of a file, syncs and rests, again and again. A
 // snapshot keeps each round. The count includes the upkeep after the program's end.
 func testDatabase(c *cluster) {
-	const size, rounds = 8 * mib, 24
+	const size, rounds = 4 * mib, 72
 	p := newProgram(c)
 	p.savePages("db", size)
 	c.remount()

@@ -24,6 +24,7 @@ const (
 	manyRows  = upkeep.ManyExtents
 	resting   = 3 * time.Second
 	shortRest = time.Second // is enough if the bytes have to move anyway
+	mostWaits = 3           // for that rest, in one window
 	// While writes continue, a window with busyRows extents waits for the time burst. A window with
 	// more extents than writes of whole pages can produce (pageRows) does not wait.
 	busyRows = 16 * manyRows
@@ -220,17 +221,24 @@ func (d *defragmenter) joinBeforeMove(ctx context.Context, w window) error {
 	if err != nil {
 		return err
 	}
-	_ = wait.Sleep(ctx, shortRest-d.quietFor(&rec)) // the next read fails if ctx has ended
+	waits := 0
 	for _, run := range runs {
-		now, err := ReadRecord(ctx, d.db.ViewBytes, w.ino)
-		if err != nil || now.Mtime != rec.Mtime {
-			return err
+		for ; !d.isQuiet(ctx, w.ino); waits++ {
+			if waits == mostWaits || wait.Sleep(ctx, shortRest) != nil {
+				return nil
+			}
 		}
 		if err := d.data.Reseal(ctx, w.ino, rec.FID, filedata.Rules{Class: class}, run); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// isQuiet reports whether a file has had no write for shortRest.
+func (d *defragmenter) isQuiet(ctx context.Context, ino lcfs.Ino) bool {
+	rec, err := ReadRecord(ctx, d.db.ViewBytes, ino)
+	return err == nil && d.quietFor(&rec) >= shortRest
 }
 
 // joinRunAndPause reseals the small extents that the file now has in the range of run, and then
