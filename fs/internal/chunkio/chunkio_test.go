@@ -266,6 +266,7 @@ func testGroups(t *testing.T) {
 	for i, group := range []chunkio.Group{chunkio.Lasting, chunkio.Pieces, chunkio.Joined, chunkio.AnyGroup} {
 		j := newJob(lcfs.Ino(i+1), 0, 100, done)
 		j.Instead, j.Group = []meta.Extent{{Len: 100}}, group
+		j.Class.NoSnapshots = group == chunkio.AnyGroup // or a merge for shards would never fill a chunk
 		w.Write(j)
 		if err := <-done; err != nil {
 			t.Fatal(err)

@@ -230,7 +230,7 @@ func (w *Writer) pickChunk(j *Job) *chunk {
 	if j.Own {
 		owner = j.Ino
 	} else if j.Instead != nil {
-		owner = w.chooseGroupOwner(j)
+		owner, j.Class = w.chooseGroupChunk(j)
 	}
 	if c := w.findChunk(owner, j.Class); c != nil {
 		// A window of a large file begins a new chunk, so that it becomes a single extent.
@@ -270,17 +270,17 @@ func (w *Writer) pickChunk(j *Job) *chunk {
 	return w.startChunk(owner, j.Class)
 }
 
-// chooseGroupOwner returns the owner of the chunk for bytes that are sealed again. Where room is
-// short, any such chunk will do. The caller holds mu.
-func (w *Writer) chooseGroupOwner(j *Job) lcfs.Ino {
+// chooseGroupChunk returns the owner and the class of the chunk for bytes that are sealed again.
+// Where room is short, any such chunk with enough replicas will do. The caller holds mu.
+func (w *Writer) chooseGroupChunk(j *Job) (lcfs.Ino, lcfs.StorageClass) {
 	if j.Group == AnyGroup || !w.full.IsZero() {
 		for _, c := range w.chunks {
-			if c.compacts && c.class == j.Class {
-				return c.owner
+			if c.compacts && c.class.Replicas == j.Class.Replicas {
+				return c.owner, c.class
 			}
 		}
 	}
-	return j.Group.owner()
+	return j.Group.owner(), j.Class
 }
 
 // findChunk returns the chunk of an owner for a class, or nil. The caller holds mu.

@@ -162,10 +162,10 @@ func (d *defragmenter) defragmentLoop(ctx context.Context) {
 // in which no round has had any effect.
 func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
 	if w.chunks != nil && w.rest != upkeep.Busy {
-		if err := d.joinBeforeMove(ctx, w); err != nil {
-			return err
-		}
+		_ = d.joinBeforeMove(ctx, w) // the move needs fewer chunks, and reports its own error
 	}
+	// The leader asks again if the window still rests.
+	isAskedJoin := w.chunks == nil && w.rest != upkeep.Busy
 	var first [][]meta.Extent
 	for round := range mostRounds {
 		compress := w.chunks == nil && d.finder.loadCompression(ctx, w.ino)
@@ -201,8 +201,13 @@ func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
 				return nil
 			}
 		}
+		if isAskedJoin {
+			break
+		}
 	}
-	time.AfterFunc(time.Second, func() { d.fragmented.tryQueue(w) })
+	if !isAskedJoin {
+		time.AfterFunc(time.Second, func() { d.fragmented.tryQueue(w) })
+	}
 	return nil
 }
 

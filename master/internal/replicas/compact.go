@@ -29,6 +29,7 @@ const (
 	askAgain     = time.Second     // a request without progress is repeated after this time
 	goneEvery    = 50 * time.Millisecond
 	littleFree   = 10   // a server with less than 1/littleFree free needs every byte
+	sharedRound  = 4    // in every fourth round, the merger and the joiner ask after a compaction, too
 	maxCompact   = 8    // most chunks in one request
 	maxWindows   = 1000 // most file windows in one request
 )
@@ -62,7 +63,7 @@ func (c *compactor) run() {
 	m, asked, scan := c.m, map[lcfs.ChunkID]time.Time{}, &garbageScan{c: c}
 	small := &merger{c: c, stuck: setbacks[lcfs.ChunkID]{}}
 	fragments := &joiner{m: m, stuck: setbacks[state.Window]{}}
-	for wait := compactSoon; ; {
+	for wait, rounds := compactSoon, 0; ; {
 		select {
 		case <-m.term.Done():
 			return
@@ -96,7 +97,10 @@ func (c *compactor) run() {
 		case c.demand.wasRefusedRecently(time.Now()): // without demand, hurrying would only slow programs down
 			wait = 0
 		}
-		if !hasRoom {
+		m.keepStoredRecent()
+		// The mounts work on one request at a time, so the others mostly wait for a free round.
+		rounds++
+		if !hasRoom || (asks != nil && rounds%sharedRound != 0) {
 			continue
 		}
 		fragments.runRound()

@@ -134,17 +134,35 @@ func (j *joiner) judgeWindow(w state.Window, mounted map[lcfs.VolumeNumber]bool)
 	if j.m.term.Now().Sub(time.Unix(0, lastWrite)) >= upkeep.DormantAfter {
 		rest = upkeep.Dormant
 	}
-	if !mayJoin || !upkeep.HasJoin(extents, rest) {
+	if !mayJoin || !upkeep.HasJoin(extents, rest) || j.hasClone(w.Ino, chunks) {
 		return extents, upkeep.Busy
 	}
 	return extents, rest
 }
 
-// allowsJoin reports whether a window with bytes in a chunk may be joined. A mount closes its chunk
-// after some quiet minutes, or when it is full. A clone would get bytes of its own.
-func allowsJoin(c *state.Chunk, now *survey) bool {
-	if c.Live > int64(c.Length) {
-		return false
+// hasClone reports whether another file has bytes of a file in these chunks. A join would store them
+// twice.
+func (j *joiner) hasClone(ino lcfs.Ino, chunks map[lcfs.ChunkID]bool) bool {
+	var file meta.Inode
+	j.m.term.View(func(v *state.View) { file, _ = v.Inode(ino) })
+	isOther := func(_ *state.View, e *meta.Extent) bool { return e.Origin != file.FID || !chunks[e.Chunk] }
+	seen := map[state.Window]bool{}
+	for id := range chunks {
+		for w := range j.m.windowsUsing(id) {
+			if w.Ino != ino && !seen[w] && !j.m.eachExtent(w, isOther) {
+				return true
+			}
+			seen[w] = true
+		}
 	}
-	return isFinal(c) && now.canRead(c) || c.State == state.ChunkOpen && c.ForMoves
+	return false
+}
+
+// allowsJoin reports whether a window with bytes in a chunk may be joined. A mount closes its chunk
+// after some quiet minutes, or when it is full.
+func allowsJoin(c *state.Chunk, now *survey) bool {
+	if c.State == state.ChunkOpen {
+		return c.ForMoves
+	}
+	return isFinal(c) && now.canRead(c)
 }

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"iter"
 	"maps"
 	"time"
 
@@ -74,6 +75,22 @@ func (m *Manager) withOverhead(c *state.Chunk) *state.Chunk {
 // overheadOf estimates the bytes that a chunk needs beyond the weight of its extents.
 func overheadOf(bytes, extents int64) int64 {
 	return lcfs.ChunkHeaderSize + (extents+bytes/lcfs.BlockSize)*lcfs.BlockOverhead
+}
+
+// windowsUsing yields the windows with bytes in a chunk, outside the state's lock.
+func (m *Manager) windowsUsing(id lcfs.ChunkID) iter.Seq[state.Window] {
+	return func(yield func(state.Window) bool) {
+		for after, more := (state.Window{}), true; more && !m.term.Over(); {
+			var page []state.Window
+			m.term.View(func(v *state.View) { page = v.WindowsUsingChunk(id, after, state.MaxList) })
+			more = len(page) == state.MaxList
+			for _, after = range page {
+				if !yield(after) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // eachExtent calls f for the extents of a window, and reports whether f has always returned true.

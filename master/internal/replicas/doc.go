@@ -48,7 +48,7 @@
 //     by themselves, in a hundredth of the leader's time and at least hourly, since a mount may
 //     avoid a zone.
 //   - Merging, joining and Reclaim begin only with room to spare, and while a new chunk gets its
-//     replicas. So they cost no snapshot, no hold of a backup and no replica.
+//     replicas. So they cost no scheduled snapshot, no hold of a backup and no replica.
 //   - A mount's complaint alone never lowers the number of replicas.
 //   - A surplus replica is erased or replaced only after other servers with the wanted margin have
 //     just proven that their disks hold the chunk. Replicas on a server that is being drained do

@@ -11,11 +11,13 @@ import (
 	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 )
 
 const (
 	reclaimNews  = 500 * time.Millisecond // between two progress reports
 	reclaimGrace = 20 * time.Second       // for mounts that still read the old place of bytes
+	moveTries    = 2                      // the mounts may be busy with the compactor's request
 	backupLate   = 30 * time.Second       // for the next master's new backup
 )
 
@@ -25,6 +27,7 @@ type reclaimRun struct {
 	ctx context.Context
 
 	targets       map[lcfs.ChunkID]int64 // the chunks that should go, with their unused bytes
+	hasRenewed    bool                   // the run has asked for new automatic backups
 	isRenewalLate bool                   // a master has not written the backup that the run has asked for
 
 	mu     sync.Mutex
@@ -81,7 +84,7 @@ func (r *reclaimRun) run() {
 	r.beginStep(status.ReclaimSearching)
 	r.m.awaitDeletions(r.ctx)
 	rest := status.ReclaimRest{WhyUnmoved: r.moveChunks(r.chooseChunks())}
-	r.eraseChunks()
+	r.eraseChunks(true)
 	freed := r.countRest(&rest)
 	stored := r.m.addQuarantine(r.m.countStored())
 	r.update(func(report *status.Reclaim) {
@@ -125,14 +128,17 @@ func (r *reclaimRun) countRest(rest *status.ReclaimRest) (freed int64) {
 
 // chooseChunks sets the targets, and returns those to empty, by volume. It closes the open ones.
 func (r *reclaimRun) chooseChunks() (chunks []state.Chunk) {
-	m, judge := r.m, newGarbageJudge(r.m)
+	m, judge, now := r.m, newGarbageJudge(r.m), r.m.takeSurvey()
 	m.eachChunk(func(c *state.Chunk) {
 		switch _, _, unused := splitChunk(c); {
 		case unused == 0 || r.ctx.Err() != nil:
 		case c.State == state.ChunkDoomed || c.IsHeld():
 			r.targets[c.ID] = unused
 		case judge.findHolder(c, &status.ReclaimRest{}) == nil:
-			r.targets[c.ID], chunks = unused, append(chunks, *c)
+			r.targets[c.ID] = unused
+			if now.canRead(c) {
+				chunks = append(chunks, *c)
+			}
 		}
 	})
 	for _, c := range chunks {
@@ -192,20 +198,29 @@ func (r *reclaimRun) moveBatch(volume lcfs.VolumeNumber, chunks []lcfs.ChunkID, 
 		return status.UnmovedOutage
 	}
 	if r.lacksRoom(live) {
-		r.eraseChunks()
+		r.eraseChunks(!r.hasRenewed)
 	}
 	if r.lacksRoom(live) {
 		return status.UnmovedNoRoom
 	}
 	r.beginStep(status.ReclaimMoving)
-	if !m.compactor.emptyChunks(chunks, m.mounts.Compact, func() bool { return r.ctx.Err() != nil }) {
-		return status.UnmovedByMount
+	ask := func(request *wire.Compact) bool {
+		if m.compactor.hasRoomForUpkeep() {
+			allowMoreRoom(request)
+		}
+		return m.mounts.Compact(request)
 	}
-	return ""
+	for range moveTries {
+		if m.compactor.emptyChunks(chunks, ask, func() bool { return r.ctx.Err() != nil }) {
+			return ""
+		}
+	}
+	return status.UnmovedByMount
 }
 
-// lacksRoom reports whether a move might make the cluster drop a snapshot or the hold of a backup.
-// If a hold outlasts the run, the old chunks stay, so the move needs as much room as any upkeep.
+// lacksRoom reports whether a move might make the cluster drop a scheduled snapshot or the
+// hold of a backup. If a hold outlasts the run, the old chunks stay, so the move needs as much room
+// as any upkeep.
 func (r *reclaimRun) lacksRoom(live int64) bool {
 	var isHeld bool
 	r.m.term.View(func(v *state.View) {
@@ -217,8 +232,12 @@ func (r *reclaimRun) lacksRoom(live int64) bool {
 	return r.m.RoomAboveSpare() < live+lcfs.MaxChunkSize
 }
 
-func (r *reclaimRun) eraseChunks() {
-	r.renewBackups()
+// eraseChunks has the emptied chunks erased. A run renews the backups at most twice, so that each
+// master keeps one from before.
+func (r *reclaimRun) eraseChunks(mayRenew bool) {
+	if mayRenew {
+		r.renewBackups()
+	}
 	r.beginStep(status.ReclaimErasing)
 	r.m.awaitErasures(r.ctx, reclaimGrace)
 }
@@ -244,6 +263,7 @@ func (r *reclaimRun) renewBackups() {
 	if len(holding) == 0 || r.ctx.Err() != nil {
 		return
 	}
+	r.hasRenewed = true
 	r.beginStep(status.ReclaimBackingUp)
 	if _, err := m.term.Propose(state.AskForBackups(m.term.Now())); err != nil {
 		m.log.Warn("the masters are not asked for new backups", "err", err)

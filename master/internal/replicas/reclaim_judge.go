@@ -52,8 +52,8 @@ func hasGarbageToReclaim(c *state.Chunk) bool {
 	return c.Dead() > int64(c.Length)/reclaimShare
 }
 
-// isInSnapshot reports whether a snapshot has live bytes of a chunk. The first few windows tell
-// that: a chunk has the bytes of one class, and older files have lower inode numbers.
+// isInSnapshot reports whether a snapshot has live bytes of a chunk. It looks only at the first
+// windows, whose files are mostly the oldest. A wrong "no" stores some bytes twice.
 func (j *garbageJudge) isInSnapshot(c *state.Chunk) (yes bool) {
 	j.m.term.View(func(v *state.View) {
 		isInDoubt := len(j.snapshots) > 0 && !v.IsIndexed()
@@ -81,18 +81,13 @@ func (j *garbageJudge) snapshotHasWindow(v *state.View, c *state.Chunk, w state.
 // its own.
 func (j *garbageJudge) hasSharedBytes(c *state.Chunk) bool {
 	used := map[uint32][]lcfs.Range{} // by the first block of the sealed run
-	for after, more := (state.Window{}), true; more && !j.m.term.Over(); {
-		var page []state.Window
-		j.m.term.View(func(v *state.View) { page = v.WindowsUsingChunk(c.ID, after, state.MaxList) })
-		more = len(page) == state.MaxList
-		for _, after = range page {
-			j.m.eachExtent(after, func(_ *state.View, e *meta.Extent) bool {
-				if e.Chunk == c.ID {
-					used[e.Block] = append(used[e.Block], lcfs.Range{Off: int64(e.Skip), Len: int64(e.Len)})
-				}
-				return true
-			})
-		}
+	for w := range j.m.windowsUsing(c.ID) {
+		j.m.eachExtent(w, func(_ *state.View, e *meta.Extent) bool {
+			if e.Chunk == c.ID {
+				used[e.Block] = append(used[e.Block], lcfs.Range{Off: int64(e.Skip), Len: int64(e.Len)})
+			}
+			return true
+		})
 	}
 	for _, ranges := range used {
 		slices.SortFunc(ranges, func(a, b lcfs.Range) int { return int(a.Off - b.Off) })

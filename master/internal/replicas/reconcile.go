@@ -71,7 +71,8 @@ func (m *Manager) finalizeReplicas() {
 func (m *Manager) eraseGarbage() (short bool) {
 	known, grace := m.servers.ListServers(), m.shortGrace.Load()
 	isDue := func(c *state.Chunk) bool {
-		return c.Length == 0 || (grace != nil && m.term.Now().Sub(time.Unix(0, c.Changed)) >= *grace)
+		isAwaited := grace != nil && c.State == state.ChunkDoomed
+		return c.Length == 0 || (isAwaited && m.term.Now().Sub(time.Unix(0, c.Changed)) >= *grace)
 	}
 	short = m.isTight() || m.shareDemand.wasRefusedRecently(time.Now())
 	for id, s := range m.servers.Streams() {

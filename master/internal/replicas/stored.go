@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lcfs/internal/status"
@@ -17,6 +18,8 @@ const (
 
 // storedCache has the last count of the stored bytes.
 type storedCache struct {
+	isQuick atomic.Bool
+
 	mu    sync.Mutex
 	last  *status.Stored
 	index uint64        // of the state when that count began
@@ -27,17 +30,8 @@ type storedCache struct {
 // Stored says what the bytes of all chunks are for. In a large cluster the figures may be minutes
 // old, and they are nil until the first count has ended.
 func (m *Manager) Stored() *status.Stored {
-	var index uint64
-	m.term.View(func(v *state.View) { index = v.AppliedIndex() })
 	s := &m.stored
-	s.mu.Lock()
-	if s.next == nil && index != s.index && !time.Now().Before(s.until) {
-		s.next = make(chan struct{})
-		m.term.Go(func() { s.refresh(m, index) })
-	}
-	next := s.next
-	s.mu.Unlock()
-	if next != nil {
+	if next := m.beginCount(); next != nil {
 		select {
 		case <-next:
 		case <-time.After(storedWait):
@@ -52,6 +46,27 @@ func (m *Manager) Stored() *status.Stored {
 	return new(m.addQuarantine(*last))
 }
 
+// beginCount begins a count if one is due, and returns storedCache.next.
+func (m *Manager) beginCount() <-chan struct{} {
+	var index uint64
+	m.term.View(func(v *state.View) { index = v.AppliedIndex() })
+	s := &m.stored
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.next == nil && index != s.index && !time.Now().Before(s.until) {
+		s.next = make(chan struct{})
+		m.term.Go(func() { s.refresh(m, index) })
+	}
+	return s.next
+}
+
+// keepStoredRecent counts unasked, unless a count is so quick that a status can wait for it.
+func (m *Manager) keepStoredRecent() {
+	if !m.stored.isQuick.Load() {
+		m.beginCount()
+	}
+}
+
 func (m *Manager) addQuarantine(sum status.Stored) status.Stored {
 	for _, s := range m.servers.ListServers() {
 		sum.Quarantine += int64(s.Usage.GetQuarantined())
@@ -64,7 +79,9 @@ func (s *storedCache) refresh(m *Manager, index uint64) {
 	counted := m.countStored()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if took := time.Since(began); took > quickCount {
+	took := time.Since(began)
+	s.isQuick.Store(took < storedWait/4)
+	if took > quickCount {
 		s.until = time.Now().Add(storedShare * took)
 	}
 	if !m.term.Over() { // or the count is incomplete

@@ -25,7 +25,7 @@ func compactCommand() *cobra.Command {
 than 5 % garbage, and the chunkservers erase the chunk. The cluster does that by itself once half of a chunk is
 garbage. Run this on a master, or beside a local volume, while the volume is mounted for writing.
 
-The command deletes no file and no snapshot, and leaves the chunks of snapshots and clones alone. It shortens
+The command deletes no file, and leaves the chunks of snapshots and clones alone. It shortens
 erase-after to 20 s. If the masters' automatic backups hold the old chunks, it has the next ones written early, which
 replace the oldest. If 'lcfs backup' holds them, the moved bytes are stored twice until you run that again.
 
