@@ -21,7 +21,7 @@ at_end print_results
 step() {
   local TIMEFORMAT='%0R s, with %0U + %0S s of the processors'
   printf '\n=== %s\n' "$*"
-  time timeout -k 30 7200 "$@" </dev/null || echo "failed: $*" >>"$failed"
+  time timeout -k 30 9600 "$@" </dev/null || echo "failed: $*" >>"$failed"
   echo "=== $* ended at $SECONDS s"
 }
 

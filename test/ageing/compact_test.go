@@ -158,8 +158,8 @@ func TestCompactInOutage(t *testing.T) {
 	})
 }
 
-// TestCompactBesideProgram: the garbage that a program makes meanwhile is no failure of the run, and
-// no snapshot is to blame.
+// TestCompactBesideProgram: the garbage that a program makes meanwhile is no failure of the run,
+// and no snapshot is to blame.
 func TestCompactBesideProgram(t *testing.T) {
 	runOn(t, localVolume, func(c *cluster) {
 		p, done := newMailArchive(c), make(chan struct{})

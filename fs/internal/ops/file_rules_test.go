@@ -130,14 +130,15 @@ func testDirectoryMovedElsewhere(t *testing.T) {
 
 // TestJoiningKeepsForms scatters small synced writes over a file, and lets the mount join them.
 func TestJoiningKeepsForms(t *testing.T) {
-	const size, writes = 300 * 8192, 300
+	const stride, writes = 6144, 300 // so close that a join pays
+	const size = writes * stride
 	for name, c := range map[string]struct {
 		before, after, isJoined bool
 		written, compressed     int
 	}{
 		"always on":      {true, true, true, 1, size},
 		"turned on":      {false, true, true, 1, 0},
-		"half rewritten": {true, false, true, 4096, 0},
+		"much rewritten": {true, false, true, 4096, 0},
 		"turned off":     {true, false, false, 1, size - writes},
 	} {
 		t.Run(name, inVirtualTime(func(t *testing.T) {
@@ -149,7 +150,7 @@ func TestJoiningKeepsForms(t *testing.T) {
 			must(t, m.FsyncFile(bg, f))
 			w.setCompression(t, m, map[lcfs.Ino]bool{root: c.after})
 			for i := range int64(writes) {
-				must(t, m.Write(bg, f, i*8192, make([]byte, c.written)))
+				must(t, m.Write(bg, f, i*stride, make([]byte, c.written)))
 				must(t, m.FsyncFile(bg, f))
 			}
 			time.Sleep(time.Minute)

@@ -29,8 +29,8 @@ func TestIsDue(t *testing.T) {
 		"an old backup":               {daily, 25 * h, h, true},
 		"just started":                {daily, 25 * h, time.Minute, false},
 		"the clock was wrong":         {daily, -h, h, true},
-		"the hold has ended early":    {schedule{24 * h, 48 * h, true}, h, h, true},
-		"the hold has ended as it is": {schedule{24 * h, h, true}, 2 * h, h, false},
+		"the hold has ended early":    {schedule{every: 24 * h, hold: 48 * h, unheld: true}, h, h, true},
+		"the hold has ended as it is": {schedule{every: 24 * h, hold: h, unheld: true}, 2 * h, h, false},
 	} {
 		now := time.Now()
 		times := []time.Time{now.Add(-c.age)}

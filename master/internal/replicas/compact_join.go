@@ -140,8 +140,8 @@ func (j *joiner) judgeWindow(w state.Window, mounted map[lcfs.VolumeNumber]bool)
 	return extents, rest
 }
 
-// hasClone reports whether another file has bytes of a file in these chunks. A join would store them
-// twice.
+// hasClone reports whether another file has bytes of a file in these chunks. A join would store
+// them twice.
 func (j *joiner) hasClone(ino lcfs.Ino, chunks map[lcfs.ChunkID]bool) bool {
 	var file meta.Inode
 	j.m.term.View(func(v *state.View) { file, _ = v.Inode(ino) })
