@@ -69,7 +69,8 @@ var guestCalls = map[string][2]lcfs.Kind{
 var operatorCalls = strings.Fields(`CreateToken RevokeTokens RevokeToken ListTokens CreateVolume SetVolume
 	SuspendVolume DestroyVolume IdentifyCluster LockOffsite ScanState HoldOffsite ListChunks LocateChunk Set Backup
 	BeginBackup EndBackup Drain Remove Scrub ListLostChunks RefillChunk ConfirmRefill ReplaceAuthority
-	DeleteSnapshot ScheduleSnapshots Dashboard RecordOffsite Understands FindOriginal GetLineage Events ShareNote`)
+	DeleteSnapshot ScheduleSnapshots Dashboard RecordOffsite Understands FindOriginal GetLineage Events ShareNote
+	Reclaim`)
 
 // TestGuestCalls makes every call of Admin and Enrolment as the owner of a further volume, at the
 // leader and at a follower. A call that is added later needs a case.
