@@ -80,7 +80,7 @@ func loseTwoMachines(c *machines) {
 	c.Unplug(3)
 	text := c.WaitFor(1, `^UNAVAILABLE: no master leads; master-2 on machine-2 does not answer at 10.77.1.2:9400; `+
 		`master-3 on machine-3 does not answer(?s:.*)is not known: master-1 has had no leader since 2`)
-	if strings.Contains(text, "with all") || strings.Count(text, " unknown ") != 3 {
+	if strings.Contains(text, "with all 3 replicas") || strings.Count(text, " unknown ") != 3 {
 		c.t.Errorf("the status claims to know too much:\n%s", text)
 	}
 	c.Kill("master-1", "master-2", "master-3")
@@ -94,7 +94,7 @@ func restoreElsewhere(c *machines) {
 	dir := c.Dir(fmt.Sprint("master-", n))
 	c.Run(n, "$lcfs restore "+c.Dir("backup")+" --state-dir "+c.Dir("state")+" --data-dir "+dir)
 	c.Start(n, "restored", "master", "--data-dir", dir)
-	if text := c.StatusText(n); strings.HasPrefix(text, "HEALTHY") || strings.Contains(text, "with all") ||
+	if text := c.StatusText(n); strings.HasPrefix(text, "HEALTHY") || strings.Contains(text, "with all 3 replicas") ||
 		!strings.Contains(text, `'lcfs-chunkserver.master = "10.77.1.4:9400"'`) {
 		c.t.Errorf("before any chunkserver has reported, the status is:\n%s", text)
 	}
