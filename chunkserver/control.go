@@ -22,6 +22,7 @@ import (
 	"lcfs/pkg/ownaddr"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/version"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -197,9 +198,11 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	running.Go(func() { c.reportReplicas(ctx, a) }) // waits until all disks are loaded; orders wait, too
 	c.attached(a)
 	late := time.AfterFunc(silence, cancel)
-	defer late.Stop()
+	late.Stop()
 	for {
-		late.Reset(silence)
+		if wait.LoopsOf(ctx) == nil { // otherwise the only master runs in this process, and may rest
+			late.Reset(silence)
+		}
 		o, err := c.stream.Recv()
 		late.Stop()
 		if err != nil {
@@ -301,7 +304,7 @@ func (s *Server) setClock(now int64) {
 
 // runSender is the only goroutine that writes to the stream.
 func (c *controlStream) runSender(ctx context.Context) {
-	tick := time.NewTicker(usageEvery)
+	tick := wait.LoopsOf(ctx).NewTicker(usageEvery)
 	defer tick.Stop()
 	told := map[*store.Replica]time.Time{}
 	for {

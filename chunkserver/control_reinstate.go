@@ -3,10 +3,10 @@ package chunkserver
 import (
 	"context"
 	"slices"
-	"time"
 
 	"lcfs/chunkserver/internal/store"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -35,7 +35,7 @@ func (c *controlStream) offerQuarantine(ctx context.Context, told *offers) {
 
 // keepOffering offers each further chunk in quarantine, until ctx ends.
 func (c *controlStream) keepOffering(ctx context.Context, told *offers) {
-	tick := time.NewTicker(usageEvery)
+	tick := wait.LoopsOf(ctx).NewTicker(usageEvery)
 	defer tick.Stop()
 	for {
 		select {

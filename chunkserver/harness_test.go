@@ -54,7 +54,7 @@ func newCluster(t testing.TB, n int, change ...func(*Config)) *cluster {
 			f(&cfg)
 		}
 		check(t, Setup(cfg, id, nil))
-		s, err := startServer(cfg, id, nil)
+		s, err := startServer(cfg, id, nil, nil)
 		check(t, err)
 		s.keys.Set(c.key.ServerKeys(s.id, time.Now())...)
 		close(s.keyed)

@@ -19,6 +19,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/ownaddr"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -98,7 +99,7 @@ func Run(ctx context.Context, c Config, ready func(*Server)) error {
 	if err := identity.Usable(time.Now()); err != nil {
 		return err
 	}
-	s, err := startServer(c, identity, unusable)
+	s, err := startServer(c, identity, unusable, wait.LoopsOf(ctx))
 	if err != nil {
 		return err
 	}
@@ -128,14 +129,14 @@ func Run(ctx context.Context, c Config, ready func(*Server)) error {
 }
 
 // startServer opens the store and the data port, and gives each disk the identity.
-func startServer(c Config, identity *pki.Identity, unusable map[string]store.Sick) (*Server, error) {
+func startServer(c Config, identity *pki.Identity, unusable map[string]store.Sick, loops *wait.Loops) (*Server, error) {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	id := lcfs.ServerID(identity.ID)
 	st, err := store.Open(store.Config{
 		Owner: ownerOf(identity), Disks: c.Disks, Unusable: unusable, Log: c.Log, Fault: c.Fault,
-		FastDisks: c.FastDisks, Patience: c.Patience, ComparePositions: comparePositions,
+		FastDisks: c.FastDisks, Patience: c.Patience, ComparePositions: comparePositions, Loops: loops,
 	})
 	if err != nil {
 		return nil, err

@@ -19,6 +19,7 @@ import (
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,6 +34,8 @@ const (
 	addressFile = "address"        // HOST:PORT of the master
 	patience    = 3 * time.Second  // how long Stop waits for closed chunks to be finalized
 	eraseLimit  = 10 * time.Second // how long Stop erases unused chunks
+	// The servers rest once no mount is awake, and no call or command has come for this long.
+	restAfter = 15 * time.Second
 )
 
 // Config configures an embedded cluster.
@@ -88,7 +91,8 @@ func Exists(dir string) bool {
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	c := &Cluster{network: cfg.Network}
 	c.network.Handoffs = client.NewHandoffs()
-	c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	loops := wait.NewLoops(nil)
+	c.ctx, c.cancel = context.WithCancelCause(wait.WithLoops(context.Background(), loops))
 	err := refuseServerDir(cfg.Dir)
 	if err == nil && !cfg.Locked {
 		err = c.lockDir(cfg.Dir)
@@ -110,6 +114,7 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, errors.Join(err, c.Stop())
 	}
+	go loops.RestWhenIdle(c.ctx, restAfter, nil)
 	return c, nil
 }
 
@@ -284,6 +289,7 @@ func (c *Cluster) Err() error {
 // chunks that mounts have closed are finalized, so that the chunk files are complete, and the last
 // changes have their snapshot. If all mounts have ended, it then erases the unused chunks.
 func (c *Cluster) Stop() error {
+	defer wait.LoopsOf(c.ctx).Hold()()
 	if c.master != nil && c.ctx.Err() == nil {
 		giveUp := time.AfterFunc(patience, func() { c.cancel(context.Canceled) })
 		c.master.TakeLastSnapshot()

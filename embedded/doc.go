@@ -28,11 +28,18 @@
 // service, and counts for nothing while DIR has a chunkserver that was given up.
 //
 // Open files still take writes and syncs after their deletion. So the cluster looks at both folders
-// each second, and fails once one has been deleted. A move to another disk ends with a deletion;
-// the writes that were confirmed during its copy are lost all the same.
+// each second while it is awake, and fails once one has been deleted. A move to another disk ends
+// with a deletion; the writes that were confirmed during its copy are lost all the same.
+//
+// # Rests
+//
+// Both servers share one wait.Loops, which they find in their context. An awake mount, a call and a
+// command in the log keep it awake. Their heartbeats rest together, and the master counts a rest as
+// a stall, so neither server takes the other one for silent.
 //
 // # Goroutines
 //
-// One for each server and one for each folder, which end with the cluster's context. If one ends by
-// itself, the others are stopped, too, and Failed tells the owner of the mounts.
+// One for each server, one for each folder and one that begins the rests; they end with the
+// cluster's context. If a server or a watcher ends by itself, the others are stopped, too, and
+// Failed tells the owner of the mounts.
 package embedded

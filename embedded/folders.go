@@ -148,7 +148,7 @@ func watchFolder(ctx context.Context, path string, ready func()) error {
 	}
 	defer folder.Close()
 	ready()
-	for wait.Sleep(ctx, watchEvery) == nil {
+	for wait.LoopsOf(ctx).Sleep(ctx, watchEvery) == nil {
 		if _, err := folder.Lstat(pki.IdentityFile); errors.Is(err, fs.ErrNotExist) {
 			return lcfs.Errorf("run cluster", lcfs.IO, "%s was deleted, or moved to another disk", path).
 				WithRemedy("if it was moved, mount with the new --data-dir, and check the files with 'lcfs verify': " +

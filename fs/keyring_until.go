@@ -29,7 +29,7 @@ func (v *Volume) removeExpiredSlots(ctx context.Context) {
 	if !v.cfg.Keys.HasRoot() || v.cfg.ReadOnly {
 		return
 	}
-	tick := wait.NewTicker(expireEvery)
+	tick := wait.LoopsOf(ctx).NewTicker(expireEvery)
 	defer tick.Stop()
 	for {
 		if err := v.rotateForExpiredSlots(ctx); err != nil && ctx.Err() == nil {
@@ -54,6 +54,11 @@ func (v *Volume) rotateForExpiredSlots(ctx context.Context) error {
 	case v.old.Load() != nil:
 		return nil
 	case len(listExpired(k)) > 0:
+	case v.loops.HasRestedWithin(expireEvery): // the confirmed time is old
+		if len(k.ListExpired(confirmed, own)) > 0 && v.session.IsConnected() {
+			v.loops.Wake()
+		}
+		return nil
 	case confirmed.Unix() > 0 && len(k.ListExpired(confirmed, own.Add(-time.Minute))) > 0:
 		return lcfs.Errorf("remove expired keys", lcfs.Unavailable, "the masters confirm only the time %s",
 			confirmed.Format(time.DateTime)).WithRemedy("correct the clocks, or run 'lcfs key remove LABEL'")

@@ -19,6 +19,11 @@ func CheckMount(path string) error { return fusefs.Query(path, fusefs.QueryHealt
 // needs no server if no change is pending. The errors are those of CheckMount.
 func FlushMount(path string) error { return fusefs.Query(path, fusefs.QueryFlush) }
 
+// RestMount has the mount that contains path return its leases and rest, unless it has locks,
+// unsent changes or a file that is open for writing. It waits up to 2 s for the leader. The errors
+// are those of CheckMount.
+func RestMount(path string) error { return fusefs.Query(path, fusefs.QueryRest) }
+
 // flushAll answers FlushMount. It leaves each loss unreported, for the programs that it concerns.
 func (v *Volume) flushAll(ctx context.Context) error {
 	err := v.ops.Persist(ctx)

@@ -16,6 +16,7 @@ const farewell = 5 * time.Second
 // Close leaves the remaining changes in Config.UnsentDir, and its error has an *UnsentError. Close
 // interrupts the calls of all Roots.
 func (v *Volume) Close(ctx context.Context) error {
+	defer v.loops.Hold()()
 	v.endRootCalls(ctx)
 	if err := v.flushOrKeep(ctx); err != nil {
 		return errors.Join(err, v.shutDown(ctx))

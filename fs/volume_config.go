@@ -14,6 +14,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 )
 
 // Config says which volume to open, and with which credentials.
@@ -46,6 +47,8 @@ type Config struct {
 	Subdir string
 	// a clock that runs even while the machine is suspended; nil = the kernel's
 	Clock func() time.Duration
+	// the loops of the process, which stay awake until this volume rests; nil = none
+	Loops *wait.Loops
 	// how long to look for the leader; 0 = until the context ends
 	LookFor time.Duration
 	// directory for the ids of this machine's sessions, which must vanish at a reboot; "" = none

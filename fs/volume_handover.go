@@ -57,7 +57,7 @@ func (v *Volume) Persist(ctx context.Context) error { return v.ops.Persist(ctx) 
 
 // watchHandoverMemory logs an error if the next process could not take over.
 func (v *Volume) watchHandoverMemory(ctx context.Context) {
-	tick := wait.NewTicker(time.Second)
+	tick := wait.LoopsOf(ctx).NewTicker(time.Second)
 	defer tick.Stop()
 	for v.shared.Whole() {
 		select {
@@ -82,6 +82,12 @@ func (o *openChunks) add(id lcfs.ChunkID, r handover.Record) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.records[id] = r
+}
+
+func (o *openChunks) count() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.records)
 }
 
 func (o *openChunks) remove(id lcfs.ChunkID) {

@@ -34,6 +34,14 @@ func (v *Volume) CutOff() error {
 // sends no request. It answers CheckMount, so every user of a mount can read the error. Unlike
 // CutOff, it does not take a flush that waits for room for silent servers.
 func (v *Volume) CheckHealth() error {
+	err := v.findTrouble()
+	if err != nil {
+		v.loops.Wake() // a resting mount would hardly notice the end of the trouble
+	}
+	return err
+}
+
+func (v *Volume) findTrouble() error {
 	switch refusal, suspension, trust := v.session.Refusal(), v.session.Suspension(), v.session.Trust(); {
 	case refusal != nil:
 		return fmt.Errorf("the masters refuse this mount: %w; it needs a new key or certificate", errors.Unwrap(refusal))

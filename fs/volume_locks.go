@@ -38,7 +38,7 @@ func (v *Volume) regainLocks(files []locks.File) {
 // reportStoppedPrograms tells the log and the masters which programs have lost a lock, until ctx
 // ends.
 func (v *Volume) reportStoppedPrograms(ctx context.Context) {
-	tick := wait.NewTicker(time.Second)
+	tick := wait.LoopsOf(ctx).NewTicker(time.Second)
 	defer tick.Stop()
 	var reported []*wire.Program
 	var searchedAt time.Time

@@ -14,6 +14,7 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // A master whose state has parted from the others' (package consensus) saves that state in a file,
@@ -39,7 +40,7 @@ type divergence struct {
 
 // watch waits until the master has parted from the others, saves its state, and calls end.
 func (p *divergence) watch(ctx context.Context, end func()) {
-	tick := time.NewTicker(partedEvery)
+	tick := wait.LoopsOf(ctx).NewTicker(partedEvery)
 	defer tick.Stop()
 	var tried time.Time
 	for {

@@ -58,6 +58,7 @@ func (m *Master) beginTerm(ctx context.Context, number uint64) (*leader, error) 
 	l.rollback = newRollback(l)
 	l.issuer = &access.Issuer{Term: l.term, Self: m.self, Gate: m.gate, Authority: m.authority,
 		TellMasters: l.announceMasters,
+		WakeMounts:  func() { l.mounts.WakeResting() },
 		Holders:     func() []status.Holder { return l.reporter.Status().Holders() }}
 	err := l.ensureClusterAndSelf()
 	if err == nil {
@@ -226,7 +227,7 @@ func (l *leader) announceServerLeft() {
 // runReconciler compares the wanted state of replicas and orphans with the present one, until the
 // term ends. So a lost message, a restart or a new leader loses no work.
 func (l *leader) runReconciler() {
-	tick := time.NewTicker(loopEvery)
+	tick := l.term.Loops().NewTicker(loopEvery)
 	defer tick.Stop()
 	for {
 		select {

@@ -198,7 +198,8 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 		stop(err)
 		select {} // the state panics if Fatal returns; Run stops waiting for this goroutine
 	}
-	m.self.State, err = state.Open(state.Config{Dir: m.cfg.Dir, Log: m.log, Fault: m.cfg.Fault, Fatal: halt})
+	m.self.State, err = state.Open(state.Config{Dir: m.cfg.Dir, Log: m.log, Fault: m.cfg.Fault, Fatal: halt,
+		Loops: wait.LoopsOf(ctx)})
 	if err != nil {
 		return errors.Join(err, forRaft.Close())
 	}
@@ -218,7 +219,7 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 	stream := &raftStream{Listener: forRaft, m: m}
 	m.self.Node, err = consensus.Open(consensus.Config{ID: m.self.ID, Dir: m.self.Dir.File(datadir.LogDir),
 		Stream: stream, Addr: m.self.Addr, Log: m.log, Fault: m.cfg.Fault, Fatal: stop, CatchUpTime: m.cfg.CatchUp,
-		SnapshotBytes: m.cfg.SnapshotBytes}, m.self.State)
+		SnapshotBytes: m.cfg.SnapshotBytes, Loops: wait.LoopsOf(ctx)}, m.self.State)
 	if err != nil {
 		return errors.Join(err, forRaft.Close())
 	}

@@ -59,7 +59,7 @@ func (l *leader) reconcileMembers() {
 		case <-l.term.Done():
 			return
 		case <-l.newMaster:
-		case <-time.After(membersEvery):
+		case <-l.term.Loops().After(membersEvery):
 		}
 	}
 }

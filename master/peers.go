@@ -80,7 +80,7 @@ const registerEvery = 500 * time.Millisecond
 // whenever the state has another address. The leader then makes this master a member, and the
 // others can find it. A master that leads registers itself in recordOwnAddr.
 func (m *Master) registerWithLeader(ctx context.Context) {
-	for n := 0; wait.Sleep(ctx, registerEvery) == nil; n++ {
+	for n := 0; wait.LoopsOf(ctx).Sleep(ctx, registerEvery) == nil; n++ {
 		isRegistered := m.isServing() && !m.self.HasMoved()
 		if isRegistered || m.leading.Load() != nil {
 			continue

@@ -24,6 +24,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/version"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -44,10 +45,10 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 	if err != nil {
 		return errors.Join(err, m.web.Close())
 	}
-	server := m.newServers(listener.Addr())
+	server := m.newServers(listener.Addr(), wait.LoopsOf(ctx))
 	door := grpc.NewServer(enrolmentServerOptions()...)
 	wire.RegisterEnrolmentServer(door, enrolment{m: m})
-	console := grpc.NewServer(serverOptions()...)
+	console := grpc.NewServer(append(serverOptions(), wakingOptions(wait.LoopsOf(ctx))...)...)
 	wire.RegisterAdminServer(console, m.newAdminService(true))
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -97,7 +98,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 // newServers returns the gRPC server for members of the cluster, and sets m.inside, its twin for
 // members in this process. Both check first that the caller is a member, then its right to make
 // administrative calls.
-func (m *Master) newServers(addr net.Addr) *grpc.Server {
+func (m *Master) newServers(addr net.Addr, loops *wait.Loops) *grpc.Server {
 	remote := m.newAdminService(false)
 	interceptStream := func(service any, s grpc.ServerStream, info *grpc.StreamServerInfo, h grpc.StreamHandler) error {
 		return m.gate.InterceptStream(service, s, info, func(service any, s grpc.ServerStream) error {
@@ -110,7 +111,7 @@ func (m *Master) newServers(addr net.Addr) *grpc.Server {
 			m.self.State.View(func(v *state.View) { has = access.MountedLast(v, client) })
 			return has
 		}}
-	server := grpc.NewServer(append(slices.Concat(serverOptions(), m.footprints.ServerOptions()),
+	server := grpc.NewServer(append(slices.Concat(serverOptions(), wakingOptions(loops), m.footprints.ServerOptions()),
 		grpc.ChainUnaryInterceptor(m.gate.InterceptCall, remote.InterceptCall),
 		grpc.ChainStreamInterceptor(interceptStream))...)
 	m.inside = inside.NewServer(inside.Config{TLS: m.self.Dir.Identity.ServerTLS(), Addr: addr,
@@ -153,6 +154,22 @@ func serverOptions() []grpc.ServerOption {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 	}
+}
+
+// wakingOptions keeps the loops awake during each call and each administrative stream. The streams
+// of mounts and chunkservers outlast a rest.
+func wakingOptions(loops *wait.Loops) []grpc.ServerOption {
+	onCall := func(ctx context.Context, q any, _ *grpc.UnaryServerInfo, answer grpc.UnaryHandler) (any, error) {
+		defer loops.Hold()()
+		return answer(ctx, q)
+	}
+	onStream := func(service any, s grpc.ServerStream, _ *grpc.StreamServerInfo, serve grpc.StreamHandler) error {
+		if _, isAdministrative := service.(*admin.Service); isAdministrative {
+			defer loops.Hold()()
+		}
+		return serve(service, s)
+	}
+	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(onCall), grpc.ChainStreamInterceptor(onStream)}
 }
 
 // enrolmentServerOptions limits a caller without a certificate to one call at a time, of a few

@@ -24,7 +24,7 @@ func (l *leader) repeatStep(step state.Command, hasWork func(*state.View) bool) 
 		l.term.View(func(v *state.View) { yes = hasWork(v) })
 		return yes && !l.term.Over()
 	}
-	for l.term.Sleep(sweepEvery) {
+	for l.term.Pause(sweepEvery) {
 		if !due() {
 			continue
 		}

@@ -37,7 +37,7 @@ func ReadMasters(dir string) ([]string, error) {
 // KeepMasters saves the masters' addresses whenever they change, and once more when ctx ends: a
 // process may outlive all masters that it has started with.
 func KeepMasters(ctx context.Context, dir string, masters func() []string, log *slog.Logger) {
-	tick := wait.NewTicker(mastersEvery)
+	tick := wait.LoopsOf(ctx).NewTicker(mastersEvery)
 	defer tick.Stop()
 	var kept []string
 	hasWarned := false

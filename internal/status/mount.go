@@ -14,7 +14,8 @@ type Mount struct {
 	Client     string `json:"client"` // the machine's name, for 'lcfs server remove'
 	MountPoint string `json:"mount"`
 	Host       string `json:"host"`
-	State      string `json:"state"`            // "live", "late", "lost" or Suspended
+	State      string `json:"state"`            // "live", "late", "lost", Away or Suspended
+	Resting    bool   `json:"resting"`          // the mount has no lease, no lock and no pending change
 	Volume     string `json:"volume,omitempty"` // "": the first
 
 	VolumeLease bool `json:"volume_lease"`    // no other mount works on the volume
@@ -65,6 +66,17 @@ func DescribePrograms(all []Program) string {
 
 // Suspended is the state of the mounts of a suspended volume.
 const Suspended = "suspended"
+
+// Away is the state of a resting mount that is not connected. No other mount waits for it.
+const Away = "away"
+
+// DescribeState returns the state for people, who see a live mount that rests as "resting".
+func (m *Mount) DescribeState() string {
+	if m.Resting && m.State == "live" {
+		return "resting"
+	}
+	return m.State
+}
 
 // Place returns HOST:PATH.
 func (m *Mount) Place() string { return m.Host + ":" + m.MountPoint }

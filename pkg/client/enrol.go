@@ -34,8 +34,9 @@ func masterDialOptions(creds credentials.TransportCredentials, n Network) []grpc
 	return append(explainingDialOptions(creds, n),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
 		connectBackoffOption(connectTimeout, 100*time.Millisecond, 2*time.Second),
-		// ping idle connections, too: a spare connection must work when it is needed
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second,
+		// Ping idle connections, too: a spare connection must work when it is needed. The master
+		// pings after 10 s, so only one side does as long as the link works.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 11 * time.Second, Timeout: 5 * time.Second,
 			PermitWithoutStream: true}),
 		grpc.WithInitialWindowSize(4<<20), grpc.WithInitialConnWindowSize(8<<20),
 	)

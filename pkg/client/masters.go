@@ -25,6 +25,8 @@ const (
 	maxHints     = 2 // redirections to the leader that one round follows
 	// average time between two checks of the spare connections
 	spareEvery = 10 * time.Second
+	// rounds of a resting process that follow one another without a rest, enough for an election
+	eagerRounds = 30
 )
 
 // Conn is a connection to a master.
@@ -38,7 +40,7 @@ type Conn interface {
 //
 // Masters keeps spare connections to the followers. So no handshake is needed when the leader dies,
 // which thousands of processes would start at once. A connection attempt is never dropped because a
-// master is busy.
+// master is busy. A process keeps no spare connection while its wait.Loops rest.
 type Masters struct {
 	dial  func(addr string) (Conn, error)
 	mu    sync.Mutex
@@ -89,6 +91,8 @@ type Visit struct {
 	late  bool // guarded by the mu of m
 	// the leader's address according to this master; "" if it knows none
 	leader string
+	stays  bool // see Stay
+	loops  *wait.Loops
 }
 
 type stage uint8
@@ -137,6 +141,10 @@ func (m *Masters) Search(ctx context.Context, serve func(context.Context, *Visit
 			if v.at == leading {
 				rounds = 0
 			}
+			if v.stays {
+				next, hints = m.listAddrsFrom(v.Addr), 0
+				continue
+			}
 			next = next[1:]
 			if hints < maxHints && v.leader != "" {
 				others := slices.DeleteFunc(next, func(addr string) bool { return addr == v.leader })
@@ -144,8 +152,26 @@ func (m *Masters) Search(ctx context.Context, serve func(context.Context, *Visit
 			}
 		}
 		rounds++
-		_ = wait.Sleep(ctx, pause(rounds))
+		m.pauseSearch(ctx, rounds, pause(rounds))
 	}
+}
+
+// pauseSearch waits between two rounds. A resting process soon makes one round in a wait.RestBeat.
+func (m *Masters) pauseSearch(ctx context.Context, rounds int, pause time.Duration) {
+	loops := wait.LoopsOf(ctx)
+	if rounds <= eagerRounds {
+		loops = nil
+	}
+	if loops.IsResting() {
+		m.closeSparesExcept(nil) // gRPC would keep connecting them
+	}
+	_ = loops.Sleep(ctx, pause)
+}
+
+// listAddrsFrom returns the addresses of a round that begins with first.
+func (m *Masters) listAddrsFrom(first string) []string {
+	others := slices.DeleteFunc(slices.Clone(m.Addrs()), func(addr string) bool { return addr == first })
+	return append([]string{first}, others...)
 }
 
 // nextRoundAddrs returns the addresses of the next round, in order.
@@ -162,7 +188,7 @@ func (m *Masters) nextRoundAddrs() []string {
 
 func (m *Masters) beginVisit(ctx context.Context, addr string) (*Visit, context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
-	v := &Visit{Addr: addr, m: m, end: cancel}
+	v := &Visit{Addr: addr, m: m, end: cancel, loops: wait.LoopsOf(ctx)}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if v.Conn = m.spare[addr]; v.Conn == nil {
@@ -198,6 +224,9 @@ func (v *Visit) Refused(leader string) { v.at, v.leader = refused, leader }
 // Leads records that the master leads and accepts the caller, and stops the timeout. Call SetAddrs
 // first.
 func (v *Visit) Leads() {
+	if v.loops.IsResting() {
+		v.m.closeSparesExcept(nil)
+	}
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	v.watch.Stop()
@@ -206,6 +235,10 @@ func (v *Visit) Leads() {
 		v.m.last = v.m.addrs[0]
 	}
 }
+
+// Stay makes Search ask this master again, at once and over a new connection. The caller has ended
+// the stream to a leader by itself.
+func (v *Visit) Stay() { v.stays = true }
 
 // releaseConn keeps the connection as a spare, unless it has failed or led to the leader.
 func (v *Visit) releaseConn() {
@@ -246,10 +279,11 @@ func (m *Masters) closeSparesExcept(but []string) {
 // keepSpareConns keeps connections to all followers while there is a leader, until ctx ends. It
 // makes none just after a leader change, when the new leader has thousands of peers to welcome.
 func (m *Masters) keepSpareConns(ctx context.Context) {
-	for wait.Sleep(ctx, spareEvery/2+rand.N(spareEvery)) == nil { // spread the processes' handshakes
+	loops := wait.LoopsOf(ctx)
+	for loops.Sleep(ctx, spareEvery/2+rand.N(spareEvery)) == nil { // spread the processes' handshakes
 		m.mu.Lock()
 		addrs := m.addrs
-		settled := m.leads && time.Since(m.since) >= spareEvery/2
+		settled := m.leads && time.Since(m.since) >= spareEvery/2 && !loops.IsResting()
 		for _, addr := range addrs {
 			if !settled || addr == m.last {
 				continue

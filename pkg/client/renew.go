@@ -17,7 +17,7 @@ func RenewEvery(life time.Duration) time.Duration { return min(time.Minute, life
 
 // KeepRenewed renews the certificate of id long before it expires, and saves each new one in dir,
 // until ctx ends. masters returns the masters' addresses. KeepRenewed keeps asking if the masters
-// are unreachable.
+// are unreachable. While the wait.Loops of ctx rest, it asks only for a renewal that is due.
 func (n Network) KeepRenewed(ctx context.Context, id *pki.Identity, dir string, masters func() []string,
 	log *slog.Logger) {
 	n.KeepRenewedWith(ctx, id, identityDir(dir), masters, log)
@@ -59,7 +59,17 @@ func (n Network) KeepRenewedWith(ctx context.Context, id *pki.Identity, keeper I
 			said = err.Error()
 			log.Warn("certificate not renewed", "until", id.Current().Cert.Leaf.NotAfter, "err", err)
 		}
-		_ = wait.Sleep(ctx, RenewEvery(id.Current().Life()))
+		awaitNextRenewal(ctx, id)
+	}
+}
+
+// awaitNextRenewal returns when it is time to ask the masters again, or ctx has ended.
+func awaitNextRenewal(ctx context.Context, id *pki.Identity) {
+	loops := wait.LoopsOf(ctx)
+	for loops.Sleep(ctx, RenewEvery(id.Current().Life())) == nil {
+		if !loops.IsResting() || pki.Due(id.Current().Cert.Leaf, time.Now()) {
+			return
+		}
 	}
 }
 

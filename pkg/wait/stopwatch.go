@@ -26,7 +26,7 @@ type Stopwatch struct {
 	mu      sync.Mutex
 	limit   time.Duration
 	atLimit func()      // nil: there is no limit
-	timer   *time.Timer // of the next check; nil before the first start
+	timer   *time.Timer // of the next check; nil before the first Start
 	running bool
 	step    time.Duration
 	began   time.Time // by Now
@@ -72,6 +72,26 @@ func (w *Stopwatch) Start() {
 	})
 }
 
+// Run keeps a stopped Stopwatch without a limit running until ctx ends. Its checks rest with the
+// Loops of ctx, so a rest counts as a stall.
+func (w *Stopwatch) Run(ctx context.Context) {
+	w.mu.Lock()
+	w.began = w.checkForStall()
+	w.running, w.step = true, longestStep
+	w.mu.Unlock()
+	defer w.Stop()
+	tick := LoopsOf(ctx).NewTicker(longestStep)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			w.Now()
+		}
+	}
+}
+
 // hasReachedLimit stops a Stopwatch at its limit, and otherwise schedules its next check.
 func (w *Stopwatch) hasReachedLimit() bool {
 	w.mu.Lock()
@@ -106,7 +126,9 @@ func (w *Stopwatch) Stop() bool {
 	if !w.running {
 		return false
 	}
-	w.timer.Stop()
+	if w.timer != nil {
+		w.timer.Stop()
+	}
 	w.checkForStall()
 	w.running = false
 	return true

@@ -19,12 +19,15 @@ type Ticker struct {
 }
 
 // NewTicker returns a Ticker whose ticks are at most a period apart.
-func NewTicker(period time.Duration) *Ticker {
+func NewTicker(period time.Duration) *Ticker { return (*Loops)(nil).NewTicker(period) }
+
+// NewTicker returns a Ticker whose ticks are at most a period apart while the loops are awake.
+func (l *Loops) NewTicker(period time.Duration) *Ticker {
 	c := make(chan time.Time, 1)
 	t := &Ticker{C: c}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.timer = time.AfterFunc(period, func() {
+	t.timer = l.afterFunc(period, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if t.timer == nil {

@@ -1774,6 +1774,8 @@ type Hello struct {
 	EndedSid      []byte                 `protobuf:"bytes,26,opt,name=ended_sid,json=endedSid,proto3" json:"ended_sid,omitempty"`     // the mount's previous session, which has held these locks; programs still want them:
 	DoubtfulLocks []*Lock                `protobuf:"bytes,27,rep,name=doubtful_locks,json=doubtfulLocks,proto3" json:"doubtful_locks,omitempty"`
 	BriefFlushes  bool                   `protobuf:"varint,28,opt,name=brief_flushes,json=briefFlushes,proto3" json:"brief_flushes,omitempty"` // the mount knows Flush.brief
+	Resting       bool                   `protobuf:"varint,29,opt,name=resting,proto3" json:"resting,omitempty"`                               // the mount has no lease, lock or pending change, and sends only keep-alives on this stream
+	Welcomed      bool                   `protobuf:"varint,30,opt,name=welcomed,proto3" json:"welcomed,omitempty"`                             // this session has had a welcome
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2004,6 +2006,20 @@ func (x *Hello) GetBriefFlushes() bool {
 	return false
 }
 
+func (x *Hello) GetResting() bool {
+	if x != nil {
+		return x.Resting
+	}
+	return false
+}
+
+func (x *Hello) GetWelcomed() bool {
+	if x != nil {
+		return x.Welcomed
+	}
+	return false
+}
+
 // LogPosition names an applied command in the masters' log. Mounts and chunkservers keep the newest
 // position that a leader has sent, and show it to each later leader. A leader whose log lacks this
 // command then knows that the masters have gone back.
@@ -2093,7 +2109,7 @@ func (x *LogPosition) GetSuccessionProof() []byte {
 
 // Welcome answers Hello. A master that does not lead sends its refusal with a Welcome that has only
 // masters. A mount without a slot is refused with the keyring that lacks the slot. An unasked
-// Welcome announces other masters or a new keyring.
+// Welcome announces other masters or a new keyring, and wakes a resting mount.
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -2111,6 +2127,7 @@ type Welcome struct {
 	Suspended     bool                   `protobuf:"varint,13,opt,name=suspended,proto3" json:"suspended,omitempty"`                     // with a refusal: the operator has suspended the volume
 	Compression   bool                   `protobuf:"varint,14,opt,name=compression,proto3" json:"compression,omitempty"`                 // this master knows keyrings with compression
 	Regained      []*LockLease           `protobuf:"bytes,15,rep,name=regained,proto3" json:"regained,omitempty"`                        // the files on which the session holds its Hello.doubtful_locks
+	Resting       bool                   `protobuf:"varint,16,opt,name=resting,proto3" json:"resting,omitempty"`                         // the log has the session's sleep note, after Hello.resting
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2248,6 +2265,13 @@ func (x *Welcome) GetRegained() []*LockLease {
 		return x.Regained
 	}
 	return nil
+}
+
+func (x *Welcome) GetResting() bool {
+	if x != nil {
+		return x.Resting
+	}
+	return false
 }
 
 type KeepAlive struct {
@@ -16390,7 +16414,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\awaiting\x18- \x01(\x04H\x00R\awaiting\x12#\n" +
 	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
 	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
-	"\x04body\"\x91\x06\n" +
+	"\x04body\"\xc7\x06\n" +
 	"\x05Hello\x12\x10\n" +
 	"\x03sid\x18\x01 \x01(\fR\x03sid\x12\x14\n" +
 	"\x05mount\x18\x02 \x01(\tR\x05mount\x12\x12\n" +
@@ -16421,14 +16445,16 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vcompression\x18\x19 \x01(\bR\vcompression\x12\x1b\n" +
 	"\tended_sid\x18\x1a \x01(\fR\bendedSid\x124\n" +
 	"\x0edoubtful_locks\x18\x1b \x03(\v2\r.lcfs.v1.LockR\rdoubtfulLocks\x12#\n" +
-	"\rbrief_flushes\x18\x1c \x01(\bR\fbriefFlushes\"\xb8\x01\n" +
+	"\rbrief_flushes\x18\x1c \x01(\bR\fbriefFlushes\x12\x18\n" +
+	"\aresting\x18\x1d \x01(\bR\aresting\x12\x1a\n" +
+	"\bwelcomed\x18\x1e \x01(\bR\bwelcomed\"\xb8\x01\n" +
 	"\vLogPosition\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05proof\x18\x04 \x01(\fR\x05proof\x12\x1c\n" +
 	"\tsucceeded\x18\x05 \x01(\x03R\tsucceeded\x12)\n" +
-	"\x10succession_proof\x18\x06 \x01(\fR\x0fsuccessionProof\"\x9c\x03\n" +
+	"\x10succession_proof\x18\x06 \x01(\fR\x0fsuccessionProof\"\xb6\x03\n" +
 	"\aWelcome\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x18\n" +
@@ -16448,7 +16474,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"timeLimits\x12\x1c\n" +
 	"\tsuspended\x18\r \x01(\bR\tsuspended\x12 \n" +
 	"\vcompression\x18\x0e \x01(\bR\vcompression\x12.\n" +
-	"\bregained\x18\x0f \x03(\v2\x12.lcfs.v1.LockLeaseR\bregained\"\x9d\x03\n" +
+	"\bregained\x18\x0f \x03(\v2\x12.lcfs.v1.LockLeaseR\bregained\x12\x18\n" +
+	"\aresting\x18\x10 \x01(\bR\aresting\"\x9d\x03\n" +
 	"\tKeepAlive\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x18\n" +
 	"\apending\x18\x02 \x01(\rR\apending\x12\x16\n" +

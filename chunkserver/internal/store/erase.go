@@ -178,7 +178,7 @@ func (s *Store) EmptyTrash(ctx context.Context) {
 
 // expireTrash periodically deletes old files from the trash, until Close.
 func (s *Store) expireTrash() {
-	tick := time.NewTicker(min(trashPace, s.cfg.TrashLife))
+	tick := s.cfg.Loops.NewTicker(min(trashPace, s.cfg.TrashLife))
 	defer tick.Stop()
 	for {
 		for _, d := range s.disks {

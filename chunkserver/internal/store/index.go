@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"os"
 	"time"
 
@@ -148,14 +149,18 @@ func (x *index) write() error {
 
 // updateDiskIndex brings the index of a disk up to date, one folder after another, until Close.
 func updateDiskIndex(s *Store, d *disk) {
-	tick := time.NewTicker(indexPace)
+	tick := s.cfg.Loops.NewTicker(indexPace)
 	defer tick.Stop()
-	for n := uint8(0); ; n++ {
+	for n := uint8(math.MaxUint8); ; { // the first round wraps to 0
 		select {
 		case <-tick.C:
 		case <-s.stop:
 			return
 		}
+		if s.cfg.Loops.IsResting() { // the index only speeds up the next start
+			continue
+		}
+		n++
 		if d.failed.Load() || d.checkIdentity() != nil {
 			continue
 		}

@@ -27,7 +27,7 @@ func (s *Store) runMover() {
 		for s.runMoverRound() {
 		}
 		select {
-		case <-time.After(moverPace):
+		case <-s.cfg.Loops.After(moverPace):
 		case <-s.stop:
 			return
 		}

@@ -52,7 +52,7 @@ func (p *Position) Set(b []byte) {
 
 // savePeriodically writes the newest position every few seconds, until the store is closed.
 func (p *Position) savePeriodically(s *Store) {
-	tick := time.NewTicker(saveEvery)
+	tick := s.cfg.Loops.NewTicker(saveEvery)
 	defer tick.Stop()
 	for {
 		select {

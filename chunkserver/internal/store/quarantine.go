@@ -68,7 +68,7 @@ func (d *disk) newQuarantineStamp(id lcfs.ChunkID) string {
 // watchQuarantine counts the bytes in a disk's quarantine, and erases the superseded replicas
 // there, until Close. It lists the folder only after a change, or after quarantineAgain.
 func (s *Store) watchQuarantine(d *disk) {
-	tick := time.NewTicker(diskPace)
+	tick := s.cfg.Loops.NewTicker(diskPace)
 	defer tick.Stop()
 	var listed, changed time.Time
 	for s.awaitLoaded(); !isClosed(s.stop); {

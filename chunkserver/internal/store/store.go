@@ -36,6 +36,7 @@ type Config struct {
 	// ComparePositions orders the positions that the disks have; nil = bytes.Compare.
 	ComparePositions func(a, b []byte) int
 	Log              *slog.Logger
+	Loops            *wait.Loops // nil unless the volume is local
 	// Fault has the points store.create, .sync, .finalize, .leaves, .copy, .move, .version,
 	// .place, .replace and .erase.
 	Fault *fault.Set
@@ -308,16 +309,19 @@ func (s *Store) Hangs(id lcfs.ChunkID) error {
 
 // watchDisk checks periodically, until Close, whether a disk was removed or has become read-only.
 // Open files may keep working then, so nothing else might show the failure. Only a write shows that
-// a disk hangs, so each disk also gets a new pulseNote now and then.
+// a disk hangs, so each disk also gets a new pulseNote now and then. The disk of a local volume
+// gets none, so that it can spin down.
 func (s *Store) watchDisk(d *disk) {
-	tick := time.NewTicker(diskPace)
+	tick := s.cfg.Loops.NewTicker(diskPace)
 	defer tick.Stop()
-	pulse := time.NewTicker(pulsePace)
+	pulse := s.cfg.Loops.NewTicker(pulsePace)
 	defer pulse.Stop()
 	for {
 		select {
 		case now := <-pulse.C:
-			s.notes.Store(pulseNote, fmt.Appendln(nil, now.Truncate(pulsePace).Unix()))
+			if s.cfg.Loops == nil {
+				s.notes.Store(pulseNote, fmt.Appendln(nil, now.Truncate(pulsePace).Unix()))
+			}
 		case <-tick.C:
 			s.writeLackingNotes(d)
 		case <-d.checkNow:

@@ -346,8 +346,8 @@ func (w *Writer) RetireChunks() {
 	clear(w.avoid)
 }
 
-// UseNewKey sends later jobs to new chunks, because a chunk keeps the key with which it was opened.
-func (w *Writer) UseNewKey() { w.forEachChunk(w.retireChunk) }
+// CloseChunks sends later jobs to new chunks, and closes each open chunk after its last job.
+func (w *Writer) CloseChunks() { w.forEachChunk(w.retireChunk) }
 
 // NoteDeletion tells the Writer that a file was deleted. If the cluster was full, it may soon have
 // room, so later jobs wait for room for the whole of Config.Full again.

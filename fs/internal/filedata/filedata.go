@@ -134,7 +134,7 @@ func (d *Data) Run(ctx context.Context) error {
 	var logging sync.WaitGroup
 	defer logging.Wait()
 	logging.Go(func() { d.runCheckpoints(ctx) })
-	second := wait.NewTicker(time.Second)
+	second := wait.LoopsOf(ctx).NewTicker(time.Second)
 	defer second.Stop()
 	hurried := d.cfg.Now()
 	d.flushOld(maxAge) // inherited bytes, for which the previous process may have called FlushSoon

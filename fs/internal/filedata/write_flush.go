@@ -121,8 +121,8 @@ func (d *Data) LoseDirty(err error) {
 // Progress returns a number that grows while the servers take written data.
 func (d *Data) Progress() uint64 { return d.writer.Progress() }
 
-// UseNewKey makes the writer seal all later jobs with the newest key.
-func (d *Data) UseNewKey() { d.writer.UseNewKey() }
+// CloseChunks closes the open chunks after their last jobs. Later jobs go into new chunks.
+func (d *Data) CloseChunks() { d.writer.CloseChunks() }
 
 func unpinAll(files []*file) {
 	for _, f := range files {

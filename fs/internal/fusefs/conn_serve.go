@@ -45,6 +45,7 @@ type conn struct {
 	owners       ops.Owners                 // translates the ids in requests and answers
 	receivers    attrReceivers
 	tally        *tally.Counter
+	loops        *wait.Loops
 	uploads      *waits.Uploads
 	holder       handover.Holder // nil: the mount ends with this process
 	buffers      inBuffers
@@ -92,7 +93,7 @@ func newConn(fd int, cfg Config) (*conn, error) {
 		buffers: inBuffers{cfg.Shared, make(chan *inBuffer, spares)}, ended: make(chan struct{}),
 		spare: make(chan *request, spares), waiting: map[uint64]*call{}, lost: make(chan struct{}),
 		top: cmp.Or(cfg.Top, lcfs.RootIno), isLocal: cfg.IsLocal, interruptionOf: caller.InterruptionOf,
-		uploads: cfg.Uploads}, nil
+		uploads: cfg.Uploads, loops: cfg.Loops}, nil
 }
 
 // nodeOf returns the kernel's number for an inode. The kernel calls the top of every mount 1, so
@@ -263,12 +264,26 @@ func (c *conn) beginCall(r *request) {
 	r.readAt, r.kind, r.brief, r.writesBack = time.Now(), tally.None, false, r.isWriteBack()
 	r.eager, r.purpose, r.target = r.mayWaitForLock(), r.findPurpose(), r.targetIno()
 	r.uid = r.uidInHeader()
+	if r.wakesMount() {
+		c.loops.Wake()
+	}
 	r.guard.Init(c.lost)
 	r.cost, r.oldPages = int64(waitCost+cap(r.in)+r.written), r.payload(maxWrite)[page:max(page, r.written)]
 	if c.holder != nil {
 		r.note = &r.ownNote
 		r.note.Begin(c.buffers.shared, h.Unique)
 	}
+}
+
+// wakesMount reports whether a request ends a rest by itself. The kernel forgets inodes at any
+// time, and syncs all filesystems before the machine sleeps. An extended attribute may be a query.
+// These requests wake the mount only if they need the volume.
+func (c *call) wakesMount() bool {
+	switch c.opcode {
+	case opForget, opBatchForget, opSyncfs, opGetxattr:
+		return false
+	}
+	return true
 }
 
 // answer sends the result or the error. It ignores a failed write: the request may have been
@@ -365,7 +380,7 @@ func (c *conn) cancelBriefCalls() {
 
 // tickEverySecond checks the waiting requests and calls everySecond, until the mount has gone.
 func (c *conn) tickEverySecond(everySecond func(context.Context)) {
-	tick := wait.NewTicker(time.Second)
+	tick := c.loops.NewTicker(time.Second)
 	defer tick.Stop()
 	ctx, cancel := context.WithCancel(context.Background())
 	// locks that everySecond has not released by then end with the session
@@ -384,8 +399,11 @@ func (c *conn) tickEverySecond(everySecond func(context.Context)) {
 }
 
 // checkWaiting starts a reader if none is reading, which happens when an operation waits without
-// calling Done. It then looks for signals.
+// calling Done. It then looks for signals. The mount stays awake while a program waits.
 func (c *conn) checkWaiting() {
+	if slices.ContainsFunc(c.listWaiting(), (*call).wakesMount) {
+		c.loops.Wake()
+	}
 	if c.reading.Load() == 0 {
 		c.startReader()
 	}

@@ -10,10 +10,12 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -24,7 +26,8 @@ import (
 type cutOff struct {
 	vol    *ops.Volume
 	shared *handover.Memory
-	now    atomic.Bool
+	loops  *wait.Loops
+	now    atomic.Bool   // see isCutOff
 	reads  atomic.Uint64 // counts the reads of the top that have begun
 
 	mu     sync.Mutex        // guards the fields below
@@ -61,10 +64,14 @@ func newTopState(a ops.Attr, xattrs map[string][]byte, read uint64) *topState {
 	return &topState{attr: a, xattrs: xattrs, rights: digest.Sum64() | 1, read: read}
 }
 
-// update is called every second; now says whether the mount is cut off.
+// isCutOff reports whether no master has answered for long. A resting mount hardly looks for the
+// masters, so it gets a second to do so.
+func (c *cutOff) isCutOff() bool { return c.now.Load() && !c.loops.HasRestedWithin(time.Second) }
+
+// update is called every second; now says whether no master has answered for long.
 func (c *cutOff) update(now bool, conn *conn) {
 	c.now.Store(now)
-	if now {
+	if c.isCutOff() {
 		conn.cancelBriefCalls()
 	} else {
 		c.advanceRecheck(conn)
@@ -130,9 +137,9 @@ func (c *cutOff) askOrAssume(r *request, hasAnswer func(*topState) bool, ask fun
 	if top == nil || !hasAnswer(top) {
 		return nil, ask()
 	}
-	if !c.now.Load() {
+	if !c.isCutOff() {
 		r.brief = true
-		if err := ask(); err == nil || !c.now.Load() {
+		if err := ask(); err == nil || !c.isCutOff() {
 			return nil, err
 		}
 	}
@@ -200,7 +207,7 @@ func (c *cutOff) statFS(r *request, ino lcfs.Ino) (*wire.StatFSReply, error) {
 	top, last := c.lastState()
 	r.brief = last != nil
 	space, err := c.readSpace(r.call, r.conn, ino)
-	if last == nil || !c.now.Load() {
+	if last == nil || !c.isCutOff() {
 		return space, err
 	}
 	if ino == r.conn.top && top != nil && top.attr.Project() != 0 {

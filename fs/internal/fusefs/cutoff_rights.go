@@ -54,7 +54,7 @@ func (c *cutOff) checkAssumedRights(conn *conn) {
 		c.assumed, c.recheck = c.top.rights, &rightsRecheck{checked: map[uint32]bool{}}
 		conn.uncached.Store(true)
 	}
-	if !c.now.Load() { // otherwise the read may be older than the outage
+	if !c.isCutOff() { // otherwise the read may be older than the outage
 		c.assumed = 0
 	}
 	c.recordAssumedRights()

@@ -32,6 +32,7 @@ type filesystem struct {
 	trust       func() time.Duration
 	checkHealth func() error
 	flushAll    func(context.Context) error
+	putToRest   func(context.Context)
 	reporter    Reporter
 
 	dirSync bool // see runDurably
@@ -44,10 +45,10 @@ type filesystem struct {
 func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
 	h := newHandles(dev, cfg.Shared)
 	l := newFileLocks(t.live, h)
-	c := &cutOff{vol: t.live, shared: cfg.Shared}
+	c := &cutOff{vol: t.live, shared: cfg.Shared, loops: cfg.Loops}
 	return &filesystem{vol: t.live, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault, cutOff: c,
 		latest: latestPins{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options), trust: cfg.Trust,
-		checkHealth: cfg.CheckHealth, flushAll: cfg.Flush, reporter: cfg.Reporter,
+		checkHealth: cfg.CheckHealth, flushAll: cfg.Flush, putToRest: cfg.Rest, reporter: cfg.Reporter,
 		files: files{vol: t.live, handles: h, locks: l, syncer: newMappingSyncer(dir, h),
 			openRetries: t.live.NewOpenRetries()},
 		dirs: dirs{vol: t.live, trees: t, handles: h, places: newDirPlaces(), cutOff: c}, fileLocks: l}
@@ -119,6 +120,7 @@ const (
 	opWrite         = 16
 	opRelease       = 18
 	opFsync         = 20
+	opGetxattr      = 22
 	opFlush         = 25
 	opReleaseDir    = 29
 	opFsyncDir      = 30
@@ -127,6 +129,7 @@ const (
 	opCreate        = 35
 	opRename2       = 45
 	opCopyFileRange = 47
+	opSyncfs        = 50
 	// Linux 6.18 and later try this opcode first. It must not get ENOSYS: if two copies get that at
 	// once, some of these kernels send no copy of either kind again, and read and write all bytes.
 	opCopyFileRange64 = 53

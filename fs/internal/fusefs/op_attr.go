@@ -154,7 +154,7 @@ func timeToSet(in *fuse.SetAttrIn, set, now uint32, sec uint64, nsec uint32) *in
 
 func (fs *filesystem) getxattr(r *request) error {
 	name := nameAfter[fuse.GetXAttrIn](r)
-	if name == QueryHealth || name == QueryFlush {
+	if name == QueryHealth || name == QueryFlush || name == QueryRest {
 		return fs.answerQuery(r, name)
 	}
 	if isTopQuery(name) {

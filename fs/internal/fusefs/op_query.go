@@ -16,16 +16,22 @@ import (
 const (
 	QueryHealth = "system.lcfs.health" // Config.CheckHealth
 	QueryFlush  = "system.lcfs.flush"  // Config.Flush
+	QueryRest   = "system.lcfs.rest"   // Config.Rest
 )
 
 const maxQueryAnswer = 1024 // bytes
 
 func (fs *filesystem) answerQuery(r *request, name string) error {
 	var err error
-	if name == QueryHealth {
+	switch name {
+	case QueryHealth:
 		err = fs.checkHealth()
-	} else if err = fs.syncer.writeBack(r.call, r.conn); err == nil {
-		err = fs.flushAll(r.call)
+	case QueryRest:
+		fs.putToRest(r.call)
+	default:
+		if err = fs.syncer.writeBack(r.call, r.conn); err == nil {
+			err = fs.flushAll(r.call)
+		}
 	}
 	switch {
 	case err == nil:

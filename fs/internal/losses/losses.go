@@ -17,8 +17,9 @@ const maxIdle = 1 << 16
 
 // Log records the losses of one mount. Log is safe for concurrent use.
 type Log struct {
-	shared *handover.Memory
-	last   atomic.Uint64 // number of the latest loss; set with mu held
+	writers atomic.Int64 // handles that are open for writing
+	shared  *handover.Memory
+	last    atomic.Uint64 // number of the latest loss; set with mu held
 
 	mu     sync.Mutex
 	inodes map[lcfs.Ino]*inode // open, or with a loss that no fsync has reported; guarded by mu
@@ -320,7 +321,11 @@ func (h *Handle) countWriter(by int) {
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()
 	h.inode.writers += by
+	h.log.writers.Add(int64(by))
 }
+
+// HasWriters reports whether any handle is open for writing.
+func (l *Log) HasWriters() bool { return l.writers.Load() > 0 }
 
 // AssumeWritten makes a handle from Reopen count as having written. Its next write reports later
 // losses, and an earlier one by masters that have gone back.

@@ -70,6 +70,7 @@ type Config struct {
 	Keep     LossHandler  // receives lost changes; nil: they are dropped
 	Rooms    *quota.Rooms // nil: only the masters check quotas and borders
 	Log      *slog.Logger
+	Loops    *wait.Loops      // each operation wakes them; may be nil
 	Shared   *handover.Memory // holds leases and pending changes for the next process; nil: there is none
 	// KeyringRefused reports whether the masters lack the keyring of Ring. They may then be unable
 	// to count compressed extents. nil: they have it.
@@ -89,6 +90,7 @@ type DB struct {
 	readOnly       bool
 	fault          *fault.Set
 	rooms          *quota.Rooms
+	loops          *wait.Loops
 	countGrants    func() uint64
 	keyringRefused func() bool
 	sessionEnded   chan struct{} // signals that a session has ended
@@ -135,7 +137,7 @@ func New(cfg Config, m Master) *DB {
 		spares: spareLeases{wake: make(chan struct{}, 1)}}
 	return &DB{master: m, readOnly: cfg.ReadOnly, fault: cfg.Fault, sessionEnded: make(chan struct{}, 1), cache: c,
 		journal: j, fetch: f, rooms: cfg.Rooms, countGrants: cfg.Grants, kernelHolds: shares.NewPool(MaxKernelHolds),
-		keyringRefused: cfg.KeyringRefused, losingName: map[lcfs.Ino]int{}}
+		keyringRefused: cfg.KeyringRefused, loops: cfg.Loops, losingName: map[lcfs.Ino]int{}}
 }
 
 // Run sends batches that are old enough, rechecks open inodes after a session has ended, and
@@ -376,6 +378,7 @@ func (b *batch) noteRivalOf(ctx context.Context) {
 // refuses the change of a program that has lost a lock. mu is held, but not while waiting.
 func (v *DB) waitUntilRunnable(ctx context.Context, tx *Tx) error {
 	for {
+		v.loops.Wake()
 		var err error
 		switch {
 		case tx.writes && losses.FenceOf(ctx).IsClosed():

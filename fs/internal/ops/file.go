@@ -388,6 +388,9 @@ func (v *Volume) LoseOpenChanges() int {
 		"write it again"))
 }
 
+// HasWriters reports whether a program has a file open for writing.
+func (v *Volume) HasWriters() bool { return v.losses.HasWriters() }
+
 // FsyncDir makes all changes of names and attributes durable, in all directories. It reports
 // earlier losses of f, and any loss that occurs while it waits.
 func (o *openFiles) FsyncDir(ctx context.Context, f File) error {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -30,8 +31,11 @@ type freeSpace struct {
 	lastOf     sync.Map                         // the same for projects, by lcfs.ProjectID
 }
 
-// updateNearlyFull is called every second.
+// updateNearlyFull is called every second, and at the end of a rest.
 func (s *freeSpace) updateNearlyFull(ctx context.Context) {
+	if wait.LoopsOf(ctx).IsResting() {
+		return
+	}
 	isIdle := !s.written.Swap(false) && !s.nearlyFull.Load()
 	if isIdle && time.Since(s.checked) < idleCheck {
 		return

@@ -160,6 +160,9 @@ func (h *heldLocks) knowsItsLocks() bool {
 	return !h.lost.awaitsVerdict()
 }
 
+// HasLocks reports whether any program holds a lock, or believes so.
+func (v *Volume) HasLocks() bool { return v.table.pool.Used() > 0 || v.HasLostLocks() }
+
 // HasLostLocks reports whether any program believes to hold a lock that has ended.
 func (v *Volume) HasLostLocks() bool { return v.lost.isInUse.Load() }
 

@@ -86,7 +86,7 @@ func (v *Volume) Run(ctx context.Context) error {
 	defer loops.Wait()
 	loops.Go(func() { v.defragmentLoop(ctx) })
 	loops.Go(func() { v.rules.loadMissingRules(ctx, v.data) })
-	tick := wait.NewTicker(time.Second)
+	tick := wait.LoopsOf(ctx).NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		v.space.updateNearlyFull(ctx)

@@ -138,11 +138,26 @@ func (rs *Rooms) Recall(id lcfs.ProjectID) {
 	wait.Wake(rs.due)
 }
 
+// RecallAll is Recall for all projects in which the mount has room. It reports whether any room has
+// yet to go back.
+func (rs *Rooms) RecallAll() (isHolding bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, r := range rs.of {
+		if r.holds && !r.returning {
+			r.recalled = true
+			wait.Wake(rs.due)
+		}
+		isHolding = isHolding || r.holds || r.returning
+	}
+	return isHolding
+}
+
 // Run returns room that is idle or recalled, and tops up room that runs low, until ctx ends.
 func (rs *Rooms) Run(ctx context.Context) error {
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	tick := wait.NewTicker(time.Second)
+	tick := wait.LoopsOf(ctx).NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		select {

@@ -158,6 +158,13 @@ func (k *Salvager) AddLostChanges(u *metadata.LostChanges) {
 	wait.Wake(k.wake)
 }
 
+// HasLostChanges reports whether lost changes or bytes are still only in memory.
+func (k *Salvager) HasLostChanges() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.incidents)+len(k.files) > 0
+}
+
 // Run saves lost changes until ctx ends.
 func (k *Salvager) Run(ctx context.Context) error {
 	for {

@@ -54,7 +54,7 @@ func (k *Salvager) SaveUnsent(ctx context.Context, tried func()) {
 // pauseUnlessHurried waits for a time or for HurryUnsent. It returns false if ctx ends.
 func (k *Salvager) pauseUnlessHurried(ctx context.Context, pause time.Duration) bool {
 	select {
-	case <-time.After(pause):
+	case <-wait.LoopsOf(ctx).After(pause):
 	case <-k.hurry:
 	case <-ctx.Done():
 	}

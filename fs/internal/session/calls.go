@@ -15,6 +15,7 @@ import (
 	"lcfs/fs/internal/waits"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -42,6 +43,7 @@ type openCommand struct {
 type calls struct {
 	clock  func() time.Duration
 	log    *slog.Logger
+	loops  *wait.Loops
 	flush  func()        // Session.Send
 	number atomic.Uint64 // of the last request for a lock
 
@@ -108,8 +110,17 @@ func (cs *calls) enqueue(cmd *wire.Command, done func(*wire.Result, error)) {
 		c.needs = cmd.After
 	}
 	cs.open[cmd.Seq] = c
-	cs.queue = append(cs.queue, &call{up: &wire.Up{Body: &wire.Up_Command{Command: cmd}}, seq: cmd.Seq,
+	cs.queueCall(&call{up: &wire.Up{Body: &wire.Up_Command{Command: cmd}}, seq: cmd.Seq,
 		done: func(d *wire.Down, err error) { done(d.GetResult(), err) }})
+}
+
+// queueCall puts a call at the end of the queue. A call that needs an answer ends a rest, and
+// unless it is a chore, it also delays the next one. mu is held.
+func (cs *calls) queueCall(c *call) {
+	cs.queue = append(cs.queue, c)
+	if c.done != nil && (!isChore(c.up) || cs.loops.IsResting()) {
+		cs.loops.Wake()
+	}
 }
 
 // Restart ends the session because the masters contradict themselves, and a new session begins.
@@ -157,7 +168,7 @@ func (cs *calls) roundTrip(ctx context.Context, up *wire.Up) (*wire.Down, error)
 		cs.mu.Unlock()
 		return nil, err
 	}
-	cs.queue = append(cs.queue, c)
+	cs.queueCall(c)
 	cs.mu.Unlock()
 	cs.flush()
 	select {
@@ -174,7 +185,7 @@ func (cs *calls) roundTrip(ctx context.Context, up *wire.Up) (*wire.Down, error)
 // sendInBackground queues a call and starts a goroutine to send it, because the caller holds locks
 // or must not wait. mu is held.
 func (cs *calls) sendInBackground(c *call) {
-	cs.queue = append(cs.queue, c)
+	cs.queueCall(c)
 	go cs.flush()
 }
 
@@ -210,7 +221,7 @@ func (cs *calls) sendOrFail(c *call) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if !cs.closed {
-		cs.queue = append(cs.queue, c)
+		cs.queueCall(c)
 	} else if c.done != nil {
 		go c.done(nil, lcfs.E("session", lcfs.Fenced, nil))
 	}

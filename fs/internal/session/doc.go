@@ -39,6 +39,22 @@
 // package's API, the lease on the whole volume is the directory lcfs.WholeVolume. On the wire it
 // has a number instead.
 //
+// # Rests
+//
+// The session rests while its Config.Loops do (rest.go). Only a hello begins or ends a rest, so the
+// session then ends its stream, and asks the same leader over a new connection. The old one may
+// have died while the machine slept. Before the hello of a rest, the mount returns all its leases.
+// That hello says "resting" only if it claims nothing and no call waits; otherwise the mount wakes.
+// The session never breaks a hello off for a wake-up, so the leader gets the hellos in order.
+//
+//	event                                result
+//	a call comes during the hello        it waits for the welcome, and then for the next stream
+//	the welcome is lost                  the next hello says the same, or that the mount is awake
+//	no master answers                    the leases stay, untrusted; one search in a minute
+//	the leader is of 0.6                 its welcome confirms no rest, and the mount wakes
+//	the leader sends a keyring or work   the mount wakes
+//	the process ends                     the next one begins awake
+//
 // # Membership
 //
 // Each hello is signed with the member's key from the keyring. Once any member has been removed,

@@ -72,6 +72,9 @@ func Inherit(cfg Config) (*Session, error) {
 	s.position, s.welcome = position, &wire.Welcome{}
 	s.incarnation.Store(uint32(record.Word(recordIncarnation)))
 	s.maybeWelcomed = true
+	if position != nil {
+		s.welcomed = s.sid
+	}
 	s.lockFiles.inherit(s.sid)
 	return s, nil
 }

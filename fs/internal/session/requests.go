@@ -110,6 +110,7 @@ func (cs *calls) ReadRedo(ctx context.Context, chunk lcfs.ChunkID, off, n uint32
 func (cs *calls) Release(inos ...lcfs.Ino) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
+	cs.loops.Wake() // the sleep note of a resting mount keeps the inodes
 	cs.sendInBackground(&call{up: &wire.Up{Body: &wire.Up_Release{Release: &wire.Release{Inodes: InosOnWire(inos)}}}})
 }
 

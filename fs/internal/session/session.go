@@ -15,6 +15,7 @@ import (
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 	"lcfs/pkg/tally"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -118,6 +119,8 @@ type Config struct {
 	// has its first process.
 	Takeover handover.Reason
 	Log      *slog.Logger
+	// The session rests with Loops, and its calls wake them; nil = it never rests.
+	Loops *wait.Loops
 	// LockDir is a directory through which the sessions of this machine detect one another's death;
 	// "" = none. It must vanish at a reboot.
 	LockDir string
@@ -147,6 +150,7 @@ type Session struct {
 	// since the last welcome, a leader may have accepted the session and its welcome got lost. Only
 	// run uses it.
 	maybeWelcomed bool
+	welcomed      lcfs.SessionID     // the last session that has had a welcome. Only run uses it.
 	previous      lcfs.SessionID     // the session that has ended last. Only run uses it.
 	servers       *wire.KnownServers // the list as last given to Events.Servers. Only run uses it.
 	claim         struct {           // for the present session. Only run uses it.
@@ -211,8 +215,8 @@ func newSession(cfg Config) *Session {
 		cfg.Clock = new(bootClock).now
 	}
 	s := &Session{cfg: cfg, ended: make(chan struct{}), ready: make(chan struct{}),
-		calls: calls{clock: cfg.Clock, log: cfg.Log, sid: lcfs.NewSessionID(), open: map[uint64]openCommand{},
-			asked: map[uint64]*call{}},
+		calls: calls{clock: cfg.Clock, log: cfg.Log, loops: cfg.Loops, sid: lcfs.NewSessionID(),
+			open: map[uint64]openCommand{}, asked: map[uint64]*call{}},
 		servers: &wire.KnownServers{}, masters: client.NewMasters(cfg.Masters, cfg.Dial),
 		lockFiles: lockFiles{dir: cfg.LockDir, holder: cfg.Holder}}
 	s.flush = s.Send
@@ -222,7 +226,7 @@ func newSession(cfg Config) *Session {
 // Start begins to look for the leader. Call it once, and only after Inherit.
 func (s *Session) Start() {
 	var run context.Context
-	run, s.cancel = context.WithCancel(context.Background())
+	run, s.cancel = context.WithCancel(wait.WithLoops(context.Background(), s.loops))
 	go s.run(run)
 }
 
@@ -286,9 +290,13 @@ func (s *Session) ObserveTime(change int64) {
 }
 
 // Trust returns how much longer the mount may trust its leases, if it has any. The result is
-// negative once the trust has expired.
+// negative once the trust has expired. A resting mount has no lease, so its trust only says whether
+// it is connected.
 func (s *Session) Trust() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.stream != nil && s.stream.isResting {
+		return trustFor
+	}
 	return s.trust - s.cfg.Clock()
 }

@@ -14,7 +14,7 @@ func (s *Session) handleMessage(st *stream, d *wire.Down) error {
 	s.noteIncarnation(d)
 	s.mu.Lock()
 	now := s.cfg.Clock()
-	if now-st.heard > trustFor {
+	if now-st.heard > trustFor && !st.isResting {
 		// This machine was suspended. If the master's machine was too, the master may not know yet
 		// that another one leads.
 		s.mu.Unlock()
@@ -33,7 +33,7 @@ func (s *Session) handleMessage(st *stream, d *wire.Down) error {
 			s.recordForHandover()
 		}
 		s.mu.Unlock()
-		if s.cfg.Prober != nil {
+		if s.cfg.Prober != nil && !st.isResting {
 			s.cfg.Prober.Probe(time.Duration(d.GetAlive().GetProbeRound()) * time.Millisecond)
 		}
 		return err
@@ -96,7 +96,10 @@ func refusalError(d *wire.Down) error {
 
 func (s *Session) handleUnsolicited(st *stream, d *wire.Down) error {
 	switch b := d.Body.(type) {
-	case *wire.Down_Welcome: // the masters or the keyring have changed
+	case *wire.Down_Welcome: // the masters, the keyring or the authority have changed
+		if st.isResting {
+			defer s.loops.Wake()
+		}
 		if len(b.Welcome.Keyring) > 0 {
 			s.cfg.Events.Rekeyed(b.Welcome.Keyring)
 		}
@@ -155,8 +158,8 @@ func (s *Session) handleGrant(g *wire.Grant) {
 
 // handleRecall asks Events to return leases: the lease on the whole volume if r has a number,
 // otherwise the leases on its dirs. While the mount flushes, its keep-alives say so, and the
-// masters give it more time.
-func (s *Session) handleRecall(r *wire.Recall) {
+// masters give it more time. returned is closed after the return.
+func (s *Session) handleRecall(r *wire.Recall) (returned <-chan struct{}) {
 	number, dirs, hold := r.Number, toInodes(r.Dirs), time.Duration(r.HoldMicros)*time.Microsecond
 	done := func(dirs, open []lcfs.Ino) {
 		s.sendLeaseReturn(&wire.Returned{Dirs: InosOnWire(dirs), Open: InosOnWire(open)})
@@ -165,13 +168,19 @@ func (s *Session) handleRecall(r *wire.Recall) {
 		dirs = []lcfs.Ino{lcfs.WholeVolume}
 		done = func(_, open []lcfs.Ino) { s.sendLeaseReturn(&wire.Returned{Number: number, Open: InosOnWire(open)}) }
 	}
-	if flush := s.cfg.Events.Recalled(dirs, hold, done); flush != nil {
-		s.returns.Go(func() {
-			s.returning.Add(1)
-			defer s.returning.Add(-1)
-			flush()
-		})
+	over := make(chan struct{})
+	flush := s.cfg.Events.Recalled(dirs, hold, done)
+	if flush == nil {
+		close(over)
+		return over
 	}
+	s.returns.Go(func() {
+		defer close(over)
+		s.returning.Add(1)
+		defer s.returning.Add(-1)
+		flush()
+	})
+	return over
 }
 
 // sendLeaseReturn tells the masters that leases are returned. Messages queued earlier are sent

@@ -12,6 +12,7 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 )
 
 const renewEvery = time.Second
@@ -55,7 +56,7 @@ func (a *Authority) ReadSecrets() error {
 
 // KeepRenewed calls RenewOwn every second until ctx ends.
 func (a *Authority) KeepRenewed(ctx context.Context) {
-	tick := time.NewTicker(renewEvery)
+	tick := wait.LoopsOf(ctx).NewTicker(renewEvery)
 	defer tick.Stop()
 	logged := ""
 	for {

@@ -35,6 +35,8 @@ type Issuer struct {
 	// TellMasters sends the masters' addresses to all members, and the gossip key to the
 	// chunkservers.
 	TellMasters func()
+	// WakeMounts wakes the resting mounts, which ask for a certificate only when theirs is due.
+	WakeMounts func()
 
 	enrolling wait.Mutex // held while tokens and seats change
 	replacing sync.Mutex // held by ReplaceAuthority

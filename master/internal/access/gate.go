@@ -18,6 +18,7 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -236,7 +237,7 @@ func (g *Gate) Certificate(role lcfs.Role, id string) status.Certificate {
 // thousands of mounts and chunkservers, so Watch checks them only when the servers or the authority
 // have changed, and every checkAllEvery rounds.
 func (g *Gate) Watch(ctx context.Context) {
-	tick := time.NewTicker(checkEvery)
+	tick := wait.LoopsOf(ctx).NewTicker(checkEvery)
 	defer tick.Stop()
 	var servers []state.Server // as of the last round; each change makes a new slice
 	var own *pki.Identity

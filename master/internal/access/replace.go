@@ -54,6 +54,7 @@ func (i *Issuer) ReplaceAuthority(ctx context.Context, r *wire.ReplaceAuthorityR
 	every := client.RenewEvery(i.Self.Dir.Identity.Current().Life()) * 5 / 4
 	began, since := time.Now(), time.Now()
 	for {
+		i.WakeMounts()
 		without := i.listUnrenewedMembers()
 		if len(without) > 0 {
 			since = time.Now()

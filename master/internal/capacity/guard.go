@@ -79,12 +79,12 @@ func New(t *term.Term, self *local.Master) *Guard {
 // Start keeps the Guard's figures current until the term ends.
 func (g *Guard) Start() {
 	g.term.Go(func() {
-		for g.term.Sleep(measureEvery) {
+		for g.term.Pause(measureEvery) {
 			g.measureDisks()
 		}
 	})
 	g.term.Go(func() {
-		for pause := time.Duration(0); g.term.Sleep(pause); {
+		for pause := time.Duration(0); g.term.Pause(pause); {
 			began := time.Now()
 			g.weighVolumes(g.countKeptRows())
 			g.judgeAll()

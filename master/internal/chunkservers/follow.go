@@ -126,7 +126,7 @@ func (all *Servers) TellServers() { wait.Wake(all.changed) }
 
 // runFollowerUpdates updates the followers until the term ends.
 func (all *Servers) runFollowerUpdates() {
-	tick := time.NewTicker(lookEvery)
+	tick := all.term.Loops().NewTicker(lookEvery)
 	defer tick.Stop()
 	for hour := pki.Hour(all.term.Now()); ; {
 		select {

@@ -226,7 +226,7 @@ func (c *Stream) push(o *wire.Order) {
 
 func (c *Stream) sendLoop(ctx context.Context, stream grpc.BidiStreamingServer[wire.Report, wire.Order]) {
 	defer c.cancel()
-	tick := time.NewTicker(beatEvery)
+	tick := c.all.term.Loops().NewTicker(beatEvery)
 	defer tick.Stop()
 	for {
 		select {

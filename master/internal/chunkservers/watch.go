@@ -25,7 +25,7 @@ const (
 // watchLiveness detects dead chunkservers and records them in the log. Gossip only makes watch
 // probe a server sooner.
 func (all *Servers) watchLiveness() {
-	tick := time.NewTicker(watchEvery)
+	tick := all.term.Loops().NewTicker(watchEvery)
 	defer tick.Stop()
 	for {
 		select {

@@ -8,6 +8,7 @@ import (
 
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // Stream carries the connections between masters. Both ends must have verified the other's
@@ -28,6 +29,7 @@ type Config struct {
 	Stream Stream // closed by the node, also if Open fails; required
 	Addr   string // the address at which peers reach this node; used only in messages
 	Log    *slog.Logger
+	Loops  *wait.Loops // nil unless the node is the only one for good
 	// points: consensus.propose, .apply, .vote, .snapshot, .log.write, .log.sync, .log.extend,
 	// .log.trim
 	Fault *fault.Set
@@ -51,6 +53,10 @@ type Config struct {
 
 // The followers elect a new leader after one to three times this long without a heartbeat.
 const heartbeat = 500 * time.Millisecond
+
+// loneHeartbeat is the heartbeat of a node that never gets a peer. Raft's leader wakes once in each
+// heartbeat, also during a rest.
+const loneHeartbeat = 3 * time.Second
 
 const minSegment = 8 * lcfs.MaxCommand // so that the first segment can hold a command
 

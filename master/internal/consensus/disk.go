@@ -19,7 +19,7 @@ var errCeded = lcfs.Errorf("lead", lcfs.Unavailable, "this master has given up t
 // The other masters then elect a new leader, and raft steps down here for lack of answers once the
 // disk is back.
 func (n *Node) watchDisk() {
-	tick := time.NewTicker(n.cfg.DiskPatience / 10)
+	tick := n.cfg.Loops.NewTicker(n.cfg.DiskPatience / 10)
 	defer tick.Stop()
 	hangs := false
 	for {

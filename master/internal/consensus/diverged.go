@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -115,7 +114,7 @@ func (s *stateComparer) checkInstall(index, term uint64, own bool) error {
 // compareRegularly compares this node's state with the peers' states, so that no master leads for
 // long after it has parted from them.
 func (s *stateComparer) compareRegularly() {
-	tick := time.NewTicker(10 * heartbeat)
+	tick := s.n.cfg.Loops.NewTicker(10 * heartbeat)
 	defer tick.Stop()
 	for {
 		select {

@@ -148,7 +148,7 @@ func (n *Node) runLeaderChecks() {
 // compactLog takes a snapshot whenever the log has grown enough since the last one, and
 // runs the trimmer.
 func (n *Node) compactLog() {
-	tick := time.NewTicker(time.Second)
+	tick := n.cfg.Loops.NewTicker(time.Second)
 	defer tick.Stop()
 	var index uint64 // of the newest snapshot that is known here
 	var size int64

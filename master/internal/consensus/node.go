@@ -190,9 +190,13 @@ func (n *Node) start() error {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(n.peer)
 	c.Logger = log
-	c.HeartbeatTimeout, c.LeaderLeaseTimeout = heartbeat, heartbeat
-	c.ElectionTimeout = heartbeat * 3 / 2 // disks have to sync the votes
-	c.MaxAppendEntries = raftBatch        // raft allocates for this many entries with each commit
+	beat := heartbeat
+	if n.cfg.Loops != nil {
+		beat = loneHeartbeat
+	}
+	c.HeartbeatTimeout, c.LeaderLeaseTimeout = beat, beat
+	c.ElectionTimeout = beat * 3 / 2 // disks have to sync the votes
+	c.MaxAppendEntries = raftBatch   // raft allocates for this many entries with each commit
 	c.BatchApplyCh = true
 	c.NoSnapshotRestoreOnStart = true
 	c.NoLegacyTelemetry = true

@@ -26,16 +26,9 @@ const (
 // not notice, as the leader opens its connections; but mounts and chunkservers could not connect
 // either. The lead stays here if no other master is better connected.
 func (n *Node) watchReach() {
-	tick := time.NewTicker(10 * heartbeat)
-	defer tick.Stop()
 	var ceded time.Time // when another master last took the lead over
-	for {
-		select {
-		case <-n.ctx.Done():
-			return
-		case <-tick.C:
-		}
-		tick.Reset(10 * heartbeat)
+	for pause := 10 * heartbeat; n.cfg.Loops.Sleep(n.ctx, pause) == nil; {
+		pause = 10 * heartbeat
 		if n.leadingTerm() == 0 || n.isOnlyVoter() {
 			n.missed.Store(0)
 			continue
@@ -48,7 +41,7 @@ func (n *Node) watchReach() {
 		}
 		switch n.missed.Add(1) {
 		case 1: // programs may be waiting already
-			tick.Reset(heartbeat)
+			pause = heartbeat
 		case 2:
 			n.cfg.Log.Error(
 				"the other masters cannot connect to this one: is its address right, and open in the firewall?", "addr",

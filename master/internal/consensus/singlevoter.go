@@ -159,7 +159,7 @@ func (l *singleVoter) wakeLoop() { wait.Wake(l.wake) }
 
 // run turns the fast path on whenever possible, and has raft catch up, until the node closes.
 func (l *singleVoter) run() {
-	tick := time.NewTicker(catchUpEvery)
+	tick := l.n.cfg.Loops.NewTicker(catchUpEvery)
 	defer tick.Stop()
 	for {
 		select {

@@ -5,13 +5,14 @@ import (
 
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
+	"lcfs/pkg/wait"
 )
 
 const (
 	lookEvery  = 2 * time.Second
 	againAfter = 20 * time.Second // after a failed command
 	replayed   = 1000             // events that a new leader reads
-	idleEvery  = 5 * time.Minute  // at most between two samples; idle disks should rest
+	idleEvery  = 5 * time.Minute  // at most between two samples, unless the loops rest
 )
 
 // Cluster is the source of a Recorder.
@@ -31,6 +32,7 @@ type Config struct {
 // Recorder puts events and samples into the log during one term.
 type Recorder struct {
 	Config
+	loops *wait.Loops
 	book  *book     // nil: the next round reads it from the state
 	later time.Time // no round runs before this time
 	saw   time.Time // ClusterView.MountsListed of this book's last round
@@ -43,9 +45,9 @@ func New(c Config) *Recorder { return &Recorder{Config: c} }
 
 // Start watches the cluster until the term ends.
 func (r *Recorder) Start() {
-	r.at = time.Now()
+	r.at, r.loops = time.Now(), r.Term.Loops()
 	r.Term.Go(func() {
-		tick := time.NewTicker(lookEvery)
+		tick := r.loops.NewTicker(lookEvery)
 		defer tick.Stop()
 		for {
 			select {
@@ -88,14 +90,15 @@ func (r *Recorder) recordChanges(now time.Time) {
 }
 
 // sampleEndedMinute returns the sample of a minute that has just ended. It returns nil within a
-// minute, and for most idle minutes.
+// minute, for most idle minutes, and for all idle minutes of a rest.
 func (r *Recorder) sampleEndedMinute(now time.Time, room Room) *Minute {
 	if !now.Truncate(state.SampleEvery).After(r.at) {
 		return nil
 	}
 	r.at = now
 	m := Minute{At: now, Work: r.Cluster.Work(), Room: room}
-	if m.Work == (Work{}) && m.Room == r.last.Room && !now.Truncate(idleEvery).After(r.last.At) {
+	isNews := m.Room != r.last.Room || now.Truncate(idleEvery).After(r.last.At)
+	if m.Work == (Work{}) && (!isNews || r.loops.IsResting()) {
 		return nil
 	}
 	r.last = m

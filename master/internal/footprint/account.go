@@ -13,6 +13,7 @@ import (
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
+	"lcfs/pkg/wait"
 )
 
 const (
@@ -105,7 +106,7 @@ func (t *Table) Open(conn *tls.Conn) (*Conn, error) {
 
 // Watch calls EndExemptions now and then, until ctx ends.
 func (t *Table) Watch(ctx context.Context) {
-	tick := time.NewTicker(watchEvery)
+	tick := wait.LoopsOf(ctx).NewTicker(watchEvery)
 	defer tick.Stop()
 	for {
 		select {

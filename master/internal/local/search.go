@@ -10,6 +10,7 @@ import (
 
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 	"lcfs/pkg/wire"
 )
 
@@ -43,7 +44,7 @@ type search struct {
 // Search calls the other masters every second while raft names no leader, and less often while this
 // master misses another one. It returns when ctx ends.
 func (m *Master) Search(ctx context.Context) {
-	tick := time.NewTicker(searchEvery)
+	tick := wait.LoopsOf(ctx).NewTicker(searchEvery)
 	defer tick.Stop()
 	never := func(*wire.UnderstandsReply) bool { return false }
 	alone := 0 // rounds in a row without an answer

@@ -95,10 +95,9 @@ func (all *Mounts) assignWindows(c *wire.Compact,
 	defer all.mu.Unlock()
 	alone := all.table.Writer(lcfs.WholeVolume)
 	other := all.byID[alone] // nil if the holder is away: compaction must not cost it its lease
-	for _, t := range all.byID {
-		if alone == (lcfs.SessionID{}) && !t.readOnly {
-			other = t
-			break
+	if alone == (lcfs.SessionID{}) {
+		if able := all.listWritingMounts(); len(able) > 0 {
+			other = able[0]
 		}
 	}
 	if other == nil {
@@ -136,12 +135,9 @@ func (all *Mounts) chooseMergingMount(turn int) *mountStream {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	alone := all.table.Writer(lcfs.WholeVolume) // merging must not cost the holder its lease
-	var able []*mountStream
-	for _, t := range all.byID {
-		if !t.readOnly && (alone == lcfs.SessionID{} || alone == t.sid) {
-			able = append(able, t)
-		}
-	}
+	able := slices.DeleteFunc(all.listWritingMounts(), func(t *mountStream) bool {
+		return alone != lcfs.SessionID{} && alone != t.sid
+	})
 	if len(able) == 0 {
 		return nil
 	}
@@ -149,4 +145,23 @@ func (all *Mounts) chooseMergingMount(turn int) *mountStream {
 		return cmp.Or(cmp.Compare(a.place, b.place), slices.Compare(a.sid[:], b.sid[:]))
 	})
 	return able[turn%len(able)]
+}
+
+// listWritingMounts returns the connected mounts that may write, in random order. It lists resting
+// ones only if none is awake. The caller holds all.mu.
+func (all *Mounts) listWritingMounts() []*mountStream {
+	var awake, resting []*mountStream
+	for _, t := range all.byID {
+		switch {
+		case t.readOnly:
+		case t.resting:
+			resting = append(resting, t)
+		default:
+			awake = append(awake, t)
+		}
+	}
+	if len(awake) == 0 {
+		return resting
+	}
+	return awake
 }

@@ -9,10 +9,10 @@
 // sends commands (command.go) and takes locks (lock.go). Package sessions decides which mount gets
 // which lease; lease.go tells the mounts. Mounts that change the same inodes take turns
 // (turns.go). All messages to a mount pass through one queue (stream_outbox.go). The log
-// stores the leases and locks of silent mounts (session_sleep.go). The keyring says which member a
-// session belongs to and which members were removed (keyring.go, keyring_lastmounts.go);
-// keyring_renewal.go tracks how far the mounts are with resealing under the newest key. This
-// package cannot decrypt anything.
+// stores the leases and locks of silent mounts, and which mounts rest (session_sleep.go). The
+// keyring says which member a session belongs to and which members were removed (keyring.go,
+// keyring_lastmounts.go); keyring_renewal.go tracks how far the mounts are with resealing under the
+// newest key. This package cannot decrypt anything.
 //
 // Members with the right to do so create, change and delete projects (projects.go). Mounts reserve
 // room in projects with commands. A mount that lacks room asks the leader to recall other

@@ -46,13 +46,14 @@ func (vs *Volumes) flushMounts(ctx context.Context, scope state.Scope, isBrief b
 func (vs *Volumes) requestFlush(s *state.Session, request *wire.Flush) chan bool {
 	done := make(chan bool, 1)
 	var t *mountStream
+	isResting := false // the mount has no pending change then, even if its machine is off
 	if all := vs.find(s.Volume()); all != nil {
 		all.mu.Lock()
-		t = all.byID[s.SID]
+		t, isResting = all.byID[s.SID], all.table.Rests(s.SID)
 		all.mu.Unlock()
 	}
-	if t == nil || !t.flushing.add(request, done) {
-		done <- false
+	if isResting || t == nil || !t.flushing.add(request, done) {
+		done <- isResting
 		return done
 	}
 	t.out.push(&wire.Down{Body: &wire.Down_Flush{Flush: request}})

@@ -191,6 +191,9 @@ func (t *mountStream) mayUseOldKeyring() bool {
 		return true
 	}
 	since, said, heard := t.since.Load()+int64(lag), t.told.Load(), t.heard.Load()
+	if t.resting { // it has nothing to send, and a new keyring ends its stream
+		return heard < t.since.Load()
+	}
 	return heard < since || said.GetPending() > 0 && heard-int64(said.GetOldest())*int64(time.Millisecond) < since
 }
 

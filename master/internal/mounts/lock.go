@@ -88,16 +88,15 @@ func (all *Mounts) dropLateLockHolders() {
 	}
 }
 
-// dropStream ends the stream of a session and returns the session's locks. The session keeps them,
-// but no longer waits for any. The caller holds all.mu.
-func (all *Mounts) dropStream(sid lcfs.SessionID) (held []locks.Lock) {
+// dropStream ends the stream of a session. The session keeps its locks, but no longer waits for
+// any. The caller holds all.mu.
+func (all *Mounts) dropStream(sid lcfs.SessionID) {
 	if t := all.byID[sid]; t != nil {
 		t.cancel()
 		delete(all.byID, sid)
 	}
-	held = all.locks.HeldBy(sid)
-	all.sendLockAnswers(all.locks.Replace(sid, held))
-	return held
+	all.table.RecordDisconnect(sid)
+	all.sendLockAnswers(all.locks.Replace(sid, all.locks.HeldBy(sid)))
 }
 
 // leaseLocks lets the mount manage a file's locks itself, if no other mount has any.

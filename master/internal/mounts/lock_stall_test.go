@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -21,7 +22,7 @@ func TestLockRecallSkipsStall(t *testing.T) {
 	defer machine.Close()
 	synctest.Test(t, func(t *testing.T) {
 		all := &Mounts{term: term.New(t.Context(), term.Config{State: machine}), locks: locks.New(),
-			recalls: map[locks.File]lockRecall{}}
+			recalls: map[locks.File]lockRecall{}, table: sessions.New(time.Now(), 1, nil)}
 		defer all.term.Stop()
 		all.term.Go(all.term.WatchStalls)
 		synctest.Wait()

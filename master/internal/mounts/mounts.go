@@ -192,7 +192,7 @@ func (all *Mounts) updateSessions(event func(t *sessions.Table)) {
 		case sessions.End:
 			all.term.Go(func() { all.End(a.SID, a.Why) })
 		case sessions.Sleep:
-			all.term.Go(func() { all.writeSleepNote(a.SID) })
+			all.term.Go(func() { all.noteSilentSession(a.SID) })
 		}
 	}
 }

@@ -23,7 +23,7 @@ func (t *mountStream) answerFindOpen(id uint64, inodes []uint64) {
 		machine := uint64(state.MachineOf(s.Client))
 		t.all.mu.Lock()
 		// A silent session loses its read leases without a word about the files under them.
-		if is := t.all.table.State(time.Now(), s.SID); is != "live" && is != "" {
+		if is := t.all.table.State(time.Now(), s.SID); is == "late" || is == "lost" {
 			r.Silent = machine
 		}
 		for i := 0; i < len(inodes) && t.all.opens.Len(s.SID) > 0; i++ {

@@ -36,7 +36,8 @@ func (vs *Volumes) endReplacedSessions(begun []state.Session) {
 		}
 		all.mu.Lock()
 		all.recordLastStall()
-		late, hasGrace := all.table.State(now, s.SID) == "late", all.table.HasGrace(now, s.SID)
+		isAway := all.table.Rests(s.SID) && all.byID[s.SID] == nil
+		late, hasGrace := isAway || all.table.State(now, s.SID) == "late", all.table.HasGrace(now, s.SID)
 		all.mu.Unlock()
 		if late && hasGrace {
 			vs.scheduleReplacedCheck(state.Session{Client: s.Client, Host: s.Host, MountPoint: s.MountPoint,

@@ -14,25 +14,40 @@ import (
 
 // writeSleepNote writes a silent session's leases, locks and open inodes to the log, in the form of
 // a hello. The next leader then need not wait for the mount's own hello.
-func (all *Mounts) writeSleepNote(sid lcfs.SessionID) {
+func (all *Mounts) writeSleepNote(sid lcfs.SessionID) error {
 	now := time.Now()
 	all.noting.Lock()
 	has := all.putToSleep(now, sid)
 	if has == nil {
 		all.noting.Unlock()
-		return
+		return nil
 	}
 	wait := all.term.Submit(&state.PutSleepNote{SID: sid, Has: has})
 	all.noting.Unlock()
 	err := wait()
-	if err != nil {
-		all.log.Warn("the next leader will wait for a session that is silent", "session", sid, "err", err)
-	}
 	all.updateSessions(func(t *sessions.Table) { t.FinishSleep(now, sid, err == nil) })
+	return err
 }
 
-// putToSleep ends the stream of a session and returns its encoded sleep note, or nil if the mount
-// has been heard again. The session stops waiting for locks, which may now go to other sessions.
+// noteRestingSession writes the note for a hello. Kind Unavailable, because a mount fails its calls
+// after a lasting refusal, although it would be welcome awake.
+func (all *Mounts) noteRestingSession(sid lcfs.SessionID) error {
+	if err := all.writeSleepNote(sid); err != nil {
+		return lcfs.Errorf("open session", lcfs.Unavailable, "the log takes no sleep note: %v", err)
+	}
+	return nil
+}
+
+// noteSilentSession carries out a sessions.Sleep action.
+func (all *Mounts) noteSilentSession(sid lcfs.SessionID) {
+	if err := all.writeSleepNote(sid); err != nil {
+		all.log.Warn("the next leader will wait for a session that is silent", "session", sid, "err", err)
+	}
+}
+
+// putToSleep returns the encoded sleep note of a session, or nil if the mount has been heard again.
+// It ends the stream, unless the mount rests. The session stops waiting for locks, which may now go
+// to other sessions.
 func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -40,8 +55,12 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 	if !ok {
 		return nil
 	}
-	held := all.dropStream(sid)
+	held := all.locks.HeldBy(sid)
+	if !had.Resting {
+		all.dropStream(sid)
+	}
 	h := &wire.Hello{Lease: had.Lease, Write: inosToWire(had.Write), Open: inosToWire(all.opens.All(sid)),
+		Resting: had.Resting,
 		Forgets: true, Shards: true, Compression: true} // a leader of 0.6 reads these
 	for _, lock := range held {
 		h.Locks = append(h.Locks, wire.NewLock(lock))
@@ -80,7 +99,8 @@ func (all *Mounts) loadSleepNotes(now time.Time, list []state.PutSleepNote) {
 			all.log.Warn("a note of a silent session makes no sense", "session", s.SID, "err", err)
 			continue
 		}
-		all.table.AddSleeper(now, s.SID, sessions.SleepNote{Lease: h.Lease, Write: inosFromWire(h.Write)})
+		note := sessions.SleepNote{Lease: h.Lease, Write: inosFromWire(h.Write), Resting: h.Resting}
+		all.table.AddSleeper(now, s.SID, note)
 		all.opens.Replace(s.SID, all.pairWithLeaseDirs(h.Open))
 		all.locks.Replace(s.SID, held)
 	}

@@ -38,6 +38,12 @@ func (all *Mounts) describeSession(row *state.Session) status.Mount {
 	now, sid := time.Now(), row.SID
 	m.State, m.VolumeLease = all.table.State(now, sid), all.table.Writer(lcfs.WholeVolume) == sid
 	m.Leases, m.Recalled = all.table.Leases(sid)
+	if m.Resting = all.table.Rests(sid); m.Resting {
+		m.State = status.Away
+		if all.byID[sid] != nil {
+			m.State = "live"
+		}
+	}
 	if all.resumed != nil {
 		m.State, m.Recalled = status.Suspended, 0 // no mount waits for the leases that Suspend has recalled
 	}

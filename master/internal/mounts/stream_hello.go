@@ -102,7 +102,7 @@ func (t *mountStream) handleHello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, 
 
 // identifyMount records who the mount is. Kind Unauthenticated if it does not prove a member key.
 func (t *mountStream) identifyMount(h *wire.Hello) error {
-	t.sid, t.readOnly = lcfs.SessionID(h.Sid), h.ReadOnly
+	t.sid, t.readOnly, t.resting = lcfs.SessionID(h.Sid), h.ReadOnly, h.Resting
 	claim := keys.Claim{CID: t.term.CID, Session: t.sid, Machine: t.client}
 	if !claim.SignedBy(h.Member, h.Proof) {
 		return lcfs.Errorf("open session", lcfs.Unauthenticated, "this machine has not shown a key of the volume")
@@ -114,10 +114,11 @@ func (t *mountStream) identifyMount(h *wire.Hello) error {
 	return nil
 }
 
-// wasServedBefore reports whether the session has been served before: it has answers, leases or
-// locks. Open files do not count, as they outlive sessions.
+// wasServedBefore reports whether the session has been served before: it says so, or it has
+// answers, leases or locks. Open files do not count, as they outlive sessions.
 func wasServedBefore(h *wire.Hello) bool {
-	return h.Acked > 0 || h.Lease != 0 || len(h.Read)+len(h.Write)+len(h.Locks) > 0
+	hasClaims := h.Lease != 0 || len(h.Read)+len(h.Write)+len(h.Locks) > 0
+	return h.Welcomed || h.Acked > 0 || hasClaims
 }
 
 // registerStream makes t the stream of its session, with the leases and open inodes in h and the
@@ -128,7 +129,8 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, claimed claime
 	const op = "open session"
 	all := t.all
 	t.place = status.CleanHost(h.Host) + ":" + state.CleanText(h.Mount)
-	open, fits, late, noted, suspended := all.pairWithLeaseDirs(h.Open), true, false, false, false
+	open, fits, late, suspended := all.pairWithLeaseDirs(h.Open), true, false, false
+	var updateNote func(lcfs.SessionID) error // nil: the log needs no change
 	all.updateSessions(func(table *sessions.Table) {
 		// if this stream has ended meanwhile, the mount may have said a newer hello, which counts
 		gone := t.ctx.Err() != nil && table.State(time.Now(), t.sid) != ""
@@ -140,9 +142,19 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, claimed claime
 			before.cancel()
 		}
 		all.byID[t.sid], all.versions[t.sid] = t, version.OfPeer(h.Build)
-		w.Lease = table.Hello(time.Now(), t.sid, claim)
-		w.Slept, noted = table.BeginWake(t.sid)
-		fits = table.Claim(time.Now(), t.sid, claimedLeases(h, w.Slept))
+		if t.resting {
+			w.Resting = true
+			if needsNote := table.Rest(time.Now(), t.sid); needsNote {
+				updateNote = all.noteRestingSession
+			}
+		} else {
+			var isNoted bool
+			w.Lease = table.Hello(time.Now(), t.sid, claim)
+			if w.Slept, isNoted = table.BeginWake(t.sid); isNoted {
+				updateNote = all.removeSleepNote
+			}
+			fits = table.Claim(time.Now(), t.sid, claimedLeases(h, w.Slept))
+		}
 		all.opens.Replace(t.sid, open)
 		w.Regained = t.replaceLocks(claimed)
 	})
@@ -153,8 +165,8 @@ func (t *mountStream) registerStream(h *wire.Hello, claim uint64, claimed claime
 		return lcfs.Errorf(op, lcfs.Unavailable,
 			"the mount keeps leases from other mounts for too long: its session is about to end")
 	}
-	if noted {
-		if err := all.removeSleepNote(t.sid); err != nil {
+	if updateNote != nil {
+		if err := updateNote(t.sid); err != nil {
 			all.noteDisconnect(t)
 			return err
 		}

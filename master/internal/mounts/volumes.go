@@ -149,17 +149,24 @@ func (vs *Volumes) ServeLane(conn net.Conn, g lane.Greeting, member string) erro
 func (vs *Volumes) Changes() uint64 { return vs.changes.Load() }
 
 // TellMasters sends all mounts the addresses of the masters.
-func (vs *Volumes) TellMasters() {
+func (vs *Volumes) TellMasters() { vs.tellMasters(func(*mountStream) bool { return true }) }
+
+// WakeResting wakes the connected mounts that rest.
+func (vs *Volumes) WakeResting() { vs.tellMasters(func(t *mountStream) bool { return t.resting }) }
+
+func (vs *Volumes) tellMasters(isRecipient func(*mountStream) bool) {
 	for _, all := range vs.list() {
 		for _, t := range all.connectedStreams() {
-			t.out.push(&wire.Down{Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Masters: vs.term.Masters()}}})
+			if isRecipient(t) {
+				t.out.push(&wire.Down{Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Masters: vs.term.Masters()}}})
+			}
 		}
 	}
 }
 
 // watchTimeouts checks the timeouts of sessions and of lock leases until the term ends.
 func (vs *Volumes) watchTimeouts() {
-	tick := time.NewTicker(decideEvery)
+	tick := vs.term.Loops().NewTicker(decideEvery)
 	defer tick.Stop()
 	var before, now, confirmedBefore, confirmed time.Time
 	for {

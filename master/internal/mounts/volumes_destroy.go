@@ -13,7 +13,7 @@ const findDestroyedEvery = 500 * time.Millisecond
 // freeDestroyedVolumes ends the sessions of destroyed volumes and deletes their rows, until the
 // term ends. The volumes take turns, so that a large one keeps no session of another alive.
 func (vs *Volumes) freeDestroyedVolumes() {
-	for pause := findDestroyedEvery; vs.term.Sleep(pause); {
+	for pause := findDestroyedEvery; vs.term.Pause(pause); {
 		var rows []state.Volume
 		vs.term.View(func(v *state.View) { rows = v.Volumes() })
 		pause = findDestroyedEvery

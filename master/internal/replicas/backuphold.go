@@ -61,7 +61,7 @@ func (h *holdReleaser) run() {
 		case <-h.m.term.Done():
 			return
 		case <-h.due:
-		case <-time.After(pause):
+		case <-h.m.term.Loops().After(pause):
 		}
 		began := time.Now()
 		if err := h.runRound(); err != nil && !h.m.term.Over() {

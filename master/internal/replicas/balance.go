@@ -58,7 +58,7 @@ type move struct {
 // runBalancer rebalances until the term ends.
 func (m *Manager) runBalancer() {
 	b := &balancer{m: m, moves: map[lcfs.ChunkID]move{}, after: map[lcfs.ServerID]lcfs.ChunkID{}}
-	for m.term.Sleep(balanceEvery) {
+	for m.term.Pause(balanceEvery) {
 		b.finishMoves()
 		m.balanced.Store(b.runRound())
 	}

@@ -45,7 +45,7 @@ func (v *converter) runCensus() {
 			return
 		case <-v.changed:
 			wait.Wake(v.due)
-		case <-time.After(pause):
+		case <-v.m.term.Loops().After(pause):
 		}
 	}
 }

@@ -68,7 +68,7 @@ func (c *compactor) run() {
 		case <-m.term.Done():
 			return
 		case <-c.refused:
-		case <-time.After(wait):
+		case <-m.term.Loops().After(wait):
 		}
 		began, tight := time.Now(), c.lacksSpace()
 		if wait = compactEvery; tight {

@@ -91,7 +91,7 @@ func readUse(v *state.View, shares map[lcfs.VolumeNumber]Share) {
 
 // trackUnstoredBytes counts them again and again, in a small part of the leader's time.
 func (m *Manager) trackUnstoredBytes() {
-	for pause := holdEvery; m.term.Sleep(pause); {
+	for pause := holdEvery; m.term.Pause(pause); {
 		began := time.Now()
 		m.unstored.Store(new(m.countUnstoredBytes()))
 		pause = max(holdEvery, holdShare*time.Since(began))

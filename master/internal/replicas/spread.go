@@ -129,7 +129,7 @@ func (m *Manager) Zones() (all []status.Zone) {
 // chunks come about while the other zones are away or full, or do not exist yet.
 func (m *Manager) runSpreader() {
 	var due time.Time
-	for m.term.Sleep(balanceEvery) {
+	for m.term.Pause(balanceEvery) {
 		now, isCurrent := m.surveyZones()
 		isResting := isCurrent && time.Now().Before(due) && m.zoneCount.Load().exposure.isCurrent(&now)
 		if isResting || !now.hasSeveralZones() {

@@ -243,7 +243,7 @@ func (c *clusterMetrics) collectChunks(ch chan<- prometheus.Metric, s *status.Cl
 }
 
 func (c *clusterMetrics) collectMounts(ch chan<- prometheus.Metric, all []status.Mount) {
-	states := map[string]int{"live": 0, "late": 0, "lost": 0}
+	states := map[string]int{"live": 0, "late": 0, "lost": 0, status.Away: 0}
 	var leases, recalled, unsettled, oldest float64
 	var first *status.Mount // the mount whose certificate expires first
 	for i := range all {

@@ -124,7 +124,7 @@ func (p *Page) markOldLeader(own string) {
 // cutLists keeps the mounts that are in trouble or busiest, and the fullest projects and volumes.
 func (p *Page) cutLists() {
 	wait := func(m *status.Mount) int {
-		if m.State != "live" && m.State != status.Suspended {
+		if m.State == "late" || m.State == "lost" {
 			return math.MaxInt
 		}
 		return int(m.Oldest) + min(len(m.Rivals), 1)

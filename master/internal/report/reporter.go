@@ -84,7 +84,7 @@ func (r *Reporter) askMasters() {
 		now := maps.Clone(known)
 		r.answers.Store(&now)
 		select {
-		case <-time.After(askEvery):
+		case <-r.Term.Loops().After(askEvery):
 		case <-r.MasterStarts:
 		case <-r.Term.Done():
 			return

@@ -14,7 +14,7 @@ type sessionTotals struct {
 	are      [traits]int  // number of sessions with each trait
 	awake    []*session   // have said hello and were heard within SilentLimit, as of the last Decide
 	due      deadlineHeap // all sessions
-	crowded  time.Time    // when two or more sessions were last awake
+	crowded  time.Time    // when a session was last awake beside an awake or nearby one
 	deserted time.Time    // when no session was last awake
 	locked   time.Time    // when a lock was last wanted that a session without a hello may hold
 	// when an earlier leader's session last said hello, as the first or soon after another one
@@ -31,6 +31,7 @@ const (
 	working        // has requests under way, or leases
 	owing          // has leases to return
 	ending         // an End action was issued
+	nearby         // rests, and is connected
 	traits
 )
 
@@ -92,7 +93,7 @@ func (c *sessionTotals) untrackSession(s *session) {
 // next Decide examines it; an awake session needs no decision.
 func (c *sessionTotals) updateSession(s *session) {
 	c.setTraits(s, [traits]bool{unheard: !s.hello, working: s.busy+len(s.leases) > 0, owing: len(s.recalled) > 0,
-		ending: !s.ending.IsZero()})
+		ending: !s.ending.IsZero(), nearby: s.connected})
 	if s.awake < 0 && s.at >= 0 && !s.due.IsZero() {
 		s.due = time.Time{}
 		heap.Fix(&c.due, s.at)
@@ -140,6 +141,9 @@ func (t *Table) Decide(now time.Time) []Action {
 		t.deserted = now
 	case 1:
 		t.awake[0].only = now
+		if t.are[nearby] > 0 {
+			t.crowded = now
+		}
 	default:
 		t.crowded = now
 	}

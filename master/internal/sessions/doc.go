@@ -97,12 +97,19 @@
 // leases. The note lists the session's write leases, locks and open inodes, and ends its read
 // leases. The next leader reads the note in place of a hello, and so need not wait for the session.
 //
-//  7. A note is made only after SilentLimit, when the mount trusts nothing (its clock keeps running
-//     while its machine sleeps), and when the leader ignores all further messages on the session's
-//     old stream.
-//  8. A mount that comes back is welcomed only after its note is removed from the log (BeginWake,
-//     FinishWake). So a note is true as long as it exists, under any leader: the session has been
-//     granted nothing since.
+// An idle mount asks for its note: it returns its leases, and says in a hello that it rests (Rest).
+// That note lists no lease. The mount stays connected, but counts as silent, so it gets no lease
+// and delays no other session. Its keep-alives only keep the session from ending after an hour.
+// While it is connected, no other mount gets the volume lease either: each wake-up would recall
+// that lease, which takes more than a second, and costs its holder the trust in its whole cache.
+//
+//  7. A note is made only when the mount trusts nothing: after SilentLimit (its clock keeps running
+//     while its machine sleeps), or after a hello that says that it rests. From then on, the leader
+//     handles no request of the session's streams, until a hello says that the mount is awake.
+//  8. That hello is welcomed only after the note is removed from the log (BeginWake, FinishWake).
+//     A lease that a note lists ends only after the log has replaced the note, or with such a
+//     hello. So a note is true as long as it exists, under any leader: the session has been granted
+//     nothing since.
 //  9. The welcome says that the read leases have ended, and the mount heeds that before it trusts
 //     anything. The mount keeps its write leases: no other session has accessed the inodes that it
 //     changed under them and did not flush. Such an access ends the session at once.
@@ -190,11 +197,12 @@
 // model_test.go runs simulated mounts at random against the real Table, with queues, holds, series,
 // prefetches, open files, and flushes that wait for another directory. An operation that waits for
 // a second among busy mounts counts as starved. At the end of a run the clock stops, and all
-// operations must finish: so no timeout hides a deadlock.
+// operations must finish: so no timeout hides a deadlock. The mounts also rest and wake, while
+// their notes are on their way into the log.
 //
 // Spin explores every state of two mounts, and finds a violation for each rule that is left out
 // (TestGuards). lease.pml has the messages about one directory: turns with gifts, kept leases,
-// prefetches, streams that break, leaders that die and sessions that sleep or end. rotation.pml has
-// two directories with open files, and looks for deadlocks and starvation. No model has locks or
-// the kernel.
+// prefetches, streams that break, leaders that die and sessions that sleep, rest or end.
+// rotation.pml has two directories with open files, and looks for deadlocks and starvation. No
+// model has locks or the kernel.
 package sessions

@@ -21,6 +21,9 @@
 #ifndef SLEEPS
 #define SLEEPS 0  /* sessions that are noted as asleep */
 #endif
+#ifndef RESTS
+#define RESTS 0   /* rests of mount 0; only with NO_TIME */
+#endif
 #ifndef TURNS
 #define TURNS 0   /* 1: a refused mount asks for a firm turn, which may begin with a gift */
 #endif
@@ -51,6 +54,9 @@
 #define QUEUED 1 /* turns */
 #define RUNNING 2
 
+#define RESTING 2 /* a kind of hello and of note, and the state of a mount */
+#define OFF 3     /* the machine of a resting mount is switched off for good */
+
 mtype = { HELLO, GET, CLEAR, COMMIT, RETURNED, ALIVE,                    /* up */
 	WELCOME, ROWS, DONE, CONFLICT, LEASED, STILL, GRANT, RECALL, OVER }; /* down */
 typedef Chans { chan up = [2] of { mtype, byte, byte, byte };   /* stream, then by kind */
@@ -60,10 +66,11 @@ Chans c[2];
 
 /* replicated */
 byte val, ver; bool lives[2]; byte last[2];                      /* last: the commit of each session that took effect last */
-bool note[2]; byte had[2];                                       /* of a session that sleeps, and its lease to write */
+byte note[2]; byte had[2];                                       /* of a session that sleeps, and its lease to write */
 /* the leader's */
 byte stream[2]; byte lease[2]; bool recalled[2]; bool said[2]; byte heard[2];
 bool noting[2];                                                   /* a note is on its way into the log */
+bool resting[2];                                                  /* by its last hello, or its note */
 mtype waits[2]; byte use[2]; /* the request of each mount: it waits, or it is worked on, with */
 byte uv[2]; byte ub[2]; bool uj[2]; bool did[2];                /* its value and version; a commit that no program waits for; it took effect */
 byte turn[2]; bool behind[2]; bool expires;                      /* behind: the other turn is ahead; expires: one turn may run out */
@@ -76,12 +83,14 @@ bool kept[2];                                                    /* the lease is
 byte mem[2]; byte memv[2]; bool sure[2]; bool dirty[2];          /* the record in memory; sure: read under the present lease */
 byte op[2]; byte pv[2]; mtype ask[2]; bool sent[2]; bool after[2]; /* ask: the request without an answer; after: since the lease came */
 bool journal[2]; byte jv[2]; byte jb[2];                         /* ask is a commit that no program waits for */
-byte left[2]; byte breaks; byte leaders; byte ends; byte sleeps;
+byte rest[2];                                                    /* 0, RESTING or OFF */
+byte left[2]; byte breaks; byte leaders; byte ends; byte sleeps; byte rests;
 byte truth; byte fresh = 1; byte once[2];
 hidden byte from, a, b; hidden mtype k; hidden byte i;
 
 #define TRUSTS(m) (session[m] && trust[m] > 0)
-#define UP(m) (session[m] && !greets[m] && nfull(c[m].up))
+#define AWAKE(m) (session[m] && !rest[m])
+#define UP(m) (session[m] && !greets[m] && nfull(c[m].up) && rest[m] != OFF)
 
 inline forget(m) {
 	kept[m] = 0;
@@ -122,10 +131,38 @@ inline learn(m, value, version, grants) { /* rows that answer the request */
 
 inline end_lease(m) { has[m] = 0; kept[m] = 0; sure[m] = 0 }
 
+inline say_hello(m) {
+#ifndef NO_MISSED
+	if :: greets[m] && trust[m] == 0 -> /* the answer that is lost may have said that it slept */
+		if :: has[m] == R -> end_lease(m) :: else fi; if :: returning[m] == R -> returning[m] = 0 :: else fi
+	:: else fi;
+#endif
+	broken[m] = 0; tag[m]++; got[m] = 0; number[m] = 0; greets[m] = 1; sent[m] = 0; asked[m] = 0; age[m] = 0;
+	c[m].up!HELLO,tag[m],(returning[m] != 0 -> returning[m] + RETURNING : CLAIM(m)),(rest[m] -> RESTING : session[m])
+}
+
+#ifdef NO_REST_FLUSH
+#define IDLE(m) (op[m] == 0 && ask[m] == 0)
+#else
+#define IDLE(m) (op[m] == 0 && ask[m] == 0 && !dirty[m])
+#endif
+#define MAY_REST(m) (m == 0 && rests > 0 && sleeps == 0 && AWAKE(m) && IDLE(m))
+#define MAY_GREET(m) (nfull(c[m].up) && (!greets[m] || broken[m]) && rest[m] != OFF)
+
+/* The welcome is a stream's first message. A grant that overtook that of a wake would be void. */
+#define TAKES_PUSHES(m) (!RESTS || !greets[m])
+
+inline return_all(m) { /* between two streams, so no message says so */
+#ifndef NO_REST_RETURN
+	end_lease(m);
+#endif
+	returning[m] = 0
+}
+
 proctype mount(byte m) {
 end:	do
-	:: d_step { op[m] == 0 && left[m] > 0 && session[m] -> op[m] = R; left[m]-- }
-	:: d_step { op[m] == 0 && left[m] > 0 && session[m] -> op[m] = W; pv[m] = fresh; fresh++; left[m]-- }
+	:: d_step { op[m] == 0 && left[m] > 0 && AWAKE(m) -> op[m] = R; left[m]-- }
+	:: d_step { op[m] == 0 && left[m] > 0 && AWAKE(m) -> op[m] = W; pv[m] = fresh; fresh++; left[m]-- }
 	/* from memory, under a lease */
 	:: d_step { op[m] == R && ask[m] == 0 && has[m] != 0 && sure[m] && TRUSTS(m) -> assert(mem[m] == truth); op[m] = 0 }
 	:: d_step { op[m] == W && has[m] == W && sure[m] && TRUSTS(m) && (ask[m] == 0 || journal[m]) ->
@@ -148,24 +185,26 @@ end:	do
 	:: d_step { returning[m] != 0 && UP(m) && (returning[m] == R || ALL_FLUSHED(m)) -> returning[m] = 0; c[m].up!RETURNED,tag[m],0,0 }
 	:: d_step { !asked[m] && UP(m) && trust[m] < MT -> c[m].up!ALIVE,tag[m],0,0; asked[m] = 1; age[m] = 0 }
 	/* a new stream, with all leases that this mount has */
-	:: d_step { nfull(c[m].up) && (!greets[m] || broken[m]) && (broken[m] || !session[m] || breaks > 0 && MAY(m)) ->
+	:: d_step { MAY_GREET(m) && (broken[m] || !session[m] || breaks > 0 && MAY(m)) ->
 		if :: broken[m] || !session[m] :: else -> breaks-- fi;
-#ifndef NO_MISSED
-		if :: greets[m] && trust[m] == 0 -> /* the answer that is lost may have said that it slept */
-			if :: has[m] == R -> end_lease(m) :: else fi; if :: returning[m] == R -> returning[m] = 0 :: else fi
-		:: else fi;
+		say_hello(m) }
+#if RESTS
+	/* a rest; a call during the return of the leases; a wake; a machine that is switched off */
+	:: d_step { MAY_REST(m) && MAY_GREET(m) -> rests--; return_all(m); rest[m] = RESTING; say_hello(m) }
+	:: d_step { MAY_REST(m) && MAY_GREET(m) && !SLEEPS -> rests--; return_all(m); say_hello(m) }
+	:: d_step { rest[m] == RESTING && MAY_GREET(m) -> rest[m] = 0; say_hello(m) }
+	:: d_step { rest[m] == RESTING && !greets[m] && !SLEEPS -> rest[m] = OFF; left[m] = 0 }
 #endif
-		broken[m] = 0; tag[m]++; got[m] = 0; number[m] = 0; greets[m] = 1; sent[m] = 0; asked[m] = 0; age[m] = 0;
-		c[m].up!HELLO,tag[m],(returning[m] != 0 -> returning[m] + RETURNING : CLAIM(m)),session[m] }
 	/* what arrives */
-	:: d_step { nempty(c[m].pushes) -> c[m].pushes?k,from,a;
+	:: d_step { nempty(c[m].pushes) && TAKES_PUSHES(m) -> c[m].pushes?k,from,a;
 		if
 		:: from != tag[m] || !session[m]
 		:: else -> if
 			:: k == GRANT -> got[m] = got[m] + COUNTS;
 				if :: has[m] == 0 -> sure[m] = 0; after[m] = 0; number[m] = got[m] :: else fi;
 				has[m] = a
-			:: k == RECALL -> if
+			:: k == RECALL && rest[m] /* a resting stream carries no return */
+			:: k == RECALL && !rest[m] -> if
 				:: returning[m] != 0
 				:: returning[m] == 0 && has[m] != 0 && HOLDS -> kept[m] = 1
 				:: returning[m] == 0 && has[m] != 0 && !HOLDS -> returning[m] = has[m]; end_lease(m)
@@ -237,7 +276,7 @@ inline grant(m, what) { lease[m] = what; given[m] = given[m] + COUNTS; c[m].push
 
 inline end_session(n) { /* what it had not flushed is lost, as in a crash */
 	end_turn(n);
-	note[n] = 0; had[n] = 0; noting[n] = 0;
+	note[n] = 0; had[n] = 0; noting[n] = 0; resting[n] = 0;
 	lives[n] = 0; said[n] = 1; lease[n] = 0; recalled[n] = 0; waits[n] = 0; over(n); heard[n] = 0; last[n] = 0;
 	if :: dirty[OTHER(n)] || journal[OTHER(n)] :: else -> truth = val fi
 }
@@ -257,6 +296,7 @@ inline take_effect(m) {
 
 inline elect() {
 	i = 0; do :: i < 2 -> stream[i] = 0; broken[i] = 1; end_turn(i); waits[i] = 0; over(i); lease[i] = (note[i] -> had[i] : 0); recalled[i] = 0; noting[i] = 0;
+		resting[i] = (note[i] == RESTING);
 		said[i] = (!lives[i] || note[i]); heard[i] = (lives[i] && !note[i] -> TS : 0); i++ :: else -> break od; i = 0
 }
 
@@ -277,6 +317,24 @@ inline noted(m) { /* the log has the note, and the session has not come back */
 	if :: lease[m] == R -> lease[m] = 0; recalled[m] = 0 :: else fi
 }
 
+inline begin_rest(m) { /* an earlier note may list a write lease, so the leases stay */
+	said[m] = 1; resting[m] = 1;
+#ifdef NO_REST_NOTE
+	lease[m] = 0; recalled[m] = 0;
+#endif
+	if :: note[m] == RESTING -> c[m].answers!WELCOME,stream[m],0,0 :: note[m] != RESTING -> noting[m] = 1 fi
+}
+
+inline finish_rest(m) { /* the log has the resting note, in place of any earlier one */
+	noting[m] = 0; note[m] = RESTING; had[m] = 0; lease[m] = 0; recalled[m] = 0;
+	c[m].answers!WELCOME,stream[m],0,0
+}
+
+#ifdef NO_REST_GIFT
+#define ACCEPTS(m) (stream[m] != 0)
+#else
+#define ACCEPTS(m) (stream[m] != 0 && !resting[m])
+#endif
 #ifdef NO_USES
 #define UNUSED(m, what) true
 #else
@@ -287,7 +345,7 @@ inline noted(m) { /* the log has the note, and the session has not come back */
 #else
 #define NONE_RECALLED (!recalled[0] && !recalled[1])
 #endif
-#define GIFT(m, what) (lease[m] < what && NONE_RECALLED && !AGAINST(m, what) && UNUSED(m, what) && NO_RIVAL(m) && stream[m] != 0 && nfull(c[m].pushes))
+#define GIFT(m, what) (lease[m] < what && NONE_RECALLED && !AGAINST(m, what) && UNUSED(m, what) && NO_RIVAL(m) && ACCEPTS(m) && nfull(c[m].pushes))
 
 /* A turn's gift gives way only to a turn ahead of it. */
 #define MAY_GIVE(m, what) (lease[m] < what && !recalled[m] && UNUSED(m, what) && !behind[m])
@@ -306,7 +364,8 @@ end:	do
 			:: !b -> if :: lives[m] -> end_session(m) :: else fi;
 				lives[m] = 1; said[m] = 1; heard[m] = TS; c[m].answers!WELCOME,from,0,0
 			:: b && !lives[m] -> c[m].answers!OVER,from,0,0
-			:: b && lives[m] -> lease[m] = a & 3; recalled[m] = (a > W); said[m] = 1;
+			:: b == RESTING && lives[m] -> begin_rest(m)
+			:: b == 1 && lives[m] -> lease[m] = a & 3; recalled[m] = (a > W); said[m] = 1; resting[m] = 0;
 				if :: note[m] && lease[m] == R -> lease[m] = 0; recalled[m] = 0 :: else fi;
 				assert(lease[m] == 0 || !AGAINST(m, lease[m])); c[m].answers!WELCOME,from,note[m],0;
 #ifndef NO_WAKE
@@ -375,23 +434,36 @@ end:	do
 	od
 }
 
+/* With both, the rest follows a note with a write lease, and the leader dies between the notes. */
+#if RESTS && SLEEPS
+#define MAY_SLEEP (sleeps > 0 && rests > 0 && lease[0] == W)
+#define MAY_ELECT (leaders > 0 && resting[0] && noting[0])
+#else
+#define MAY_SLEEP (sleeps > 0)
+#define MAY_ELECT (leaders > 0)
+#endif
+
 active proctype world() {
 	d_step { i = 0; do :: i < 2 -> lives[i] = 1; said[i] = 1; session[i] = 1; heard[i] = TS; trust[i] = MT; tag[i] = 1; stream[i] = 1; left[i] = OPS; i++
-		:: else -> break od; i = 0; breaks = BREAKS; leaders = LEADERS; ends = ENDS; sleeps = SLEEPS; expires = TURNS; guesses = GUESSES }
+		:: else -> break od; i = 0; breaks = BREAKS; leaders = LEADERS; ends = ENDS; sleeps = SLEEPS; expires = TURNS; guesses = GUESSES;
+		rests = RESTS }
 	atomic { run mount(0); run mount(1); run receive(0); run receive(1) }
 end:	do
 	/* a session ends that is silent and in somebody's way */
 	:: d_step { ends > 0 && lives[0] && heard[0] == 0 && (!said[0] || waits[1] != 0 && AGAINST(1, WANTS(1))) -> ends--; end_session(0) }
 	:: d_step { ends > 0 && MAY(1) && lives[1] && heard[1] == 0 && (!said[1] || waits[0] != 0 && AGAINST(0, WANTS(0))) -> ends--; end_session(1) }
 	/* a session that is silent gets a note */
-	:: d_step { sleeps > 0 && lives[0] && said[0] && SILENT(0) && !note[0] && !noting[0] -> make_note(0) }
-	:: d_step { sleeps > 0 && MAY(1) && lives[1] && said[1] && SILENT(1) && !note[1] && !noting[1] -> make_note(1) }
-	:: d_step { noting[0] -> noted(0) }
+	:: d_step { MAY_SLEEP && lives[0] && said[0] && SILENT(0) && !note[0] && !noting[0] -> make_note(0) }
+	:: d_step { MAY_SLEEP && MAY(1) && lives[1] && said[1] && SILENT(1) && !note[1] && !noting[1] -> make_note(1) }
+	:: d_step { noting[0] && !resting[0] -> noted(0) }
+#if RESTS
+	:: d_step { noting[0] && resting[0] && nfull(c[0].answers) -> finish_rest(0) }
+#endif
 	:: d_step { noting[1] -> noted(1) }
 	/* another master leads: it knows only the log, in which a commit under way may be or not */
-	:: d_step { leaders > 0 && (use[0] != W || did[0]) && (use[1] != W || did[1]) -> leaders--; elect() }
-	:: d_step { leaders > 0 && use[0] == W && !did[0] -> leaders--; elect() }
-	:: d_step { leaders > 0 && use[1] == W && !did[1] -> leaders--; elect() }
+	:: d_step { MAY_ELECT && (use[0] != W || did[0]) && (use[1] != W || did[1]) -> leaders--; elect() }
+	:: d_step { MAY_ELECT && use[0] == W && !did[0] -> leaders--; elect() }
+	:: d_step { MAY_ELECT && use[1] == W && !did[1] -> leaders--; elect() }
 #ifndef NO_TIME
 	:: d_step { heard[0] + heard[1] + trust[0] + trust[1] > 0 ->
 		i = 0; do :: i < 2 ->

@@ -24,6 +24,7 @@ type node struct {
 	op          *operation // of the program that reads and changes directories
 	files       [2]openFile
 	turns       uint64 // the number of the last turn
+	restState
 
 	number     uint64                  // of the volume lease
 	leases     map[lcfs.Ino]bool       // true: to write
@@ -73,8 +74,12 @@ func (op *operation) inodes() []lcfs.Ino {
 }
 
 func (m *node) isIdle() bool {
-	return m.op == nil && m.files[0].op == nil && m.files[1].op == nil &&
-		len(m.up)+len(m.down)+len(m.kept)+len(m.returning)+m.journal == 0
+	return !m.hasPendingWork() && !m.isGreeting && len(m.up)+len(m.down)+len(m.log) == 0
+}
+
+func (m *node) hasPendingWork() bool {
+	hasCalls := m.op != nil || m.files[0].op != nil || m.files[1].op != nil
+	return hasCalls || len(m.kept)+len(m.returning)+m.journal > 0
 }
 
 func (m *node) findLease(dir lcfs.Ino) (write, leased bool) {
@@ -309,12 +314,16 @@ func (w *world) answerLocally(m *node, op *operation) {
 // checkOpenFilesAreListed fails if a change under a write lease could drop the bytes of a file that
 // another mount has open.
 func (w *world) checkOpenFilesAreListed(m *node, dir lcfs.Ino) {
+	listed := m.elsewhere[dir]
+	if m.leases[lcfs.WholeVolume] { // the other mounts rest
+		listed = m.elsewhere[lcfs.WholeVolume]
+	}
 	for _, other := range w.mounts {
 		for _, f := range other.files {
 			if other == m || !f.isOpen || homeOf(f.ino) != dir {
 				continue
 			}
-			if w.counts.besideOpen++; !slices.Contains(m.elsewhere[dir], f.ino) {
+			if w.counts.besideOpen++; !slices.Contains(listed, f.ino) {
 				w.failf("the holder of the write lease does not know that file %d is open", f.ino)
 			}
 		}

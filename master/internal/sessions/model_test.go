@@ -37,12 +37,15 @@ type world struct {
 
 // coverage counts how often the runs of a test have reached the interesting cases.
 type coverage struct {
-	local      int // operations that needed no request
-	alone      int // local operations under the volume lease
-	kept       int // local changes under a recalled lease
-	besideOpen int // local changes beside another mount's open file
-	firm       int // firm turns that have begun
-	blocked    int // refused commits that a return waited for
+	local       int // operations that needed no request
+	alone       int // local operations under the volume lease
+	kept        int // local changes under a recalled lease
+	besideOpen  int // local changes beside another mount's open file
+	firm        int // firm turns that have begun
+	blocked     int // refused commits that a return waited for
+	rested      int // resting notes that have ended leases
+	restedOwing int // resting notes that have ended recalled leases
+	overlapped  int // hellos that came before the log had finished with an earlier one
 }
 
 func newWorld(t *testing.T, run uint64, mounts int, counts *coverage) *world {
@@ -81,8 +84,8 @@ type visit struct {
 }
 
 type message struct {
-	// up: get, turn, free, commit, journal, data, returned, release, close, unused, upgrade;
-	// down: rows, busy, done, leased, stale, grant, recall
+	// up: get, turn, free, commit, journal, data, returned, release, close, unused, upgrade,
+	// rest, wake; down: rows, busy, done, leased, stale, grant, recall
 	kind   string
 	op     *operation // that waits for the answer; nil for a journal's batch
 	dirs   []lcfs.Ino // of the request or the leases; a request reads or changes the first one
@@ -92,10 +95,10 @@ type message struct {
 	write  bool       // of a grant; of a turn: a commit follows
 	firm   bool
 	series bool
-	number uint64        // of the volume lease, or of a turn
+	number uint64        // of the volume lease, a turn or a hello
 	grants int           // sent before the rows were read
 	hold   time.Duration // of a recall
-	open   []lcfs.Ino    // of a grant, a return, a close, or a get that opens a file
+	open   []lcfs.Ino    // of a grant, a return, a close, a hello, or a get that opens a file
 	turn   *Turn         // in which the request is answered
 }
 
@@ -111,7 +114,12 @@ func (w *world) tell(actions []Action) {
 			w.beginTurn(m, a)
 		case TurnOver:
 			w.turns = slices.DeleteFunc(w.turns, func(u *modelTurn) bool { return u.Turn == a.Turn })
+		case Sleep:
+			w.writeNote(m, 0)
 		case Grant:
+			if m.hasSaidRest {
+				w.failf("a resting session gets leases on %v", a.Dirs)
+			}
 			m.given++
 			m.down = append(m.down, message{kind: "grant", dirs: a.Dirs, write: a.Write, number: a.Number, open: a.Open})
 		case Recall:
@@ -133,6 +141,10 @@ func (w *world) lead(m *node) {
 		w.finish(w.rnd.IntN(len(w.visits)))
 		return
 	}
+	if len(m.log) > 0 && w.rnd.IntN(w.slow) == 0 {
+		w.applyNote(m)
+		return
+	}
 	if len(m.up) == 0 {
 		return
 	}
@@ -141,6 +153,8 @@ func (w *world) lead(m *node) {
 	switch ask.kind {
 	case "returned":
 		w.takeBack(m, ask)
+	case "rest", "wake":
+		w.handleHello(m, ask)
 	case "close":
 		w.table.Opens.Remove(m.sid, uint64(ask.open[0]))
 	case "release":
@@ -252,7 +266,7 @@ func (w *world) comeAndGo(m *node) {
 		w.table.ForgetSession(m.sid)
 		w.table.Opens.Replace(m.sid, nil)
 		m.forgetLeases()
-		m.there, m.files = false, [2]openFile{}
+		m.there, m.files, m.restState = false, [2]openFile{}, restState{}
 	}
 	w.tell(nil)
 }
@@ -262,6 +276,10 @@ func (w *world) step(m *node) {
 	switch n := w.rnd.IntN(12); {
 	case n < 4:
 		w.lead(m)
+	case m.isGreeting:
+		w.awaitWelcome(m)
+	case m.isResting:
+		m.down = nil // a resting stream carries no return
 	case n < 8:
 		w.hear(m)
 	case n < 10:
@@ -303,8 +321,8 @@ func (w *world) keepAlive() {
 	w.tell(w.table.Decide(w.now))
 }
 
-// TestMountsSeeOneTruth lets slow mounts work at random under the decisions of the table. They come
-// and go, so that at times one is alone.
+// TestMountsSeeOneTruth lets slow mounts work at random under the decisions of the table. They
+// come, rest and go, so that at times one is alone.
 func TestMountsSeeOneTruth(t *testing.T) {
 	t.Log("seed", *seed)
 	var counts coverage
@@ -319,6 +337,7 @@ func TestMountsSeeOneTruth(t *testing.T) {
 				}
 				continue
 			}
+			w.restOrWake(m)
 			w.step(m)
 			w.pass(time.Duration(w.rnd.IntN(100)) * time.Millisecond)
 			w.keepAlive()
@@ -329,6 +348,9 @@ func TestMountsSeeOneTruth(t *testing.T) {
 	t.Logf("%+v", counts)
 	if counts.local < 5000 || min(counts.alone, counts.firm, counts.besideOpen, counts.blocked) < 100 {
 		t.Error("the runs miss an interesting case")
+	}
+	if min(counts.rested, counts.restedOwing, counts.overlapped) < 50 {
+		t.Error("the runs miss an interesting case of a rest")
 	}
 }
 

@@ -43,7 +43,7 @@ func (o *outages) graceOf(s *session) (until time.Time) {
 
 // hearSession records a hello or a keep-alive.
 func (o *outages) hearSession(now time.Time, s *session) {
-	if s.hello && now.Sub(s.heard) >= shortestOutage {
+	if s.hello && !s.resting && now.Sub(s.heard) >= shortestOutage {
 		o.beginGrace(s.heard, now)
 	}
 	s.heard, o.lastHeard = now, now

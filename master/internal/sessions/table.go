@@ -53,6 +53,7 @@ type session struct {
 	locked time.Time // when a lock was last wanted that the session has, or may have
 	ending time.Time // time of the last End action; zero if there was none
 	sleepState
+	removals int // of its sleep note, on their way into the log
 	totalsEntry
 
 	turns []*Turn // in order of arrival
@@ -155,6 +156,10 @@ func (t *Table) RecordKeepAlive(now time.Time, sid lcfs.SessionID, flushing bool
 	s := t.sessions[sid]
 	if s == nil {
 		return false
+	}
+	if s.resting {
+		s.heard = now.Add(-SilentLimit) // only the hour of absentLimit begins anew
+		return true
 	}
 	if flushing {
 		s.asked = now
@@ -275,8 +280,8 @@ func (t *Table) Silent(now time.Time, sid lcfs.SessionID) bool {
 // Sleeps reports whether a silent session has a write lease that covers a directory.
 func (t *Table) Sleeps(now time.Time, dir lcfs.Ino) bool { return t.Silent(now, t.Writer(dir)) }
 
-// State describes a session for people: "live", "late", or "lost" if it has not said hello to this
-// leader. It returns "" for an unknown session.
+// State describes a session for people: "live", "resting", "late", or "lost" if it has not said
+// hello to this leader. It returns "" for an unknown session.
 func (t *Table) State(now time.Time, sid lcfs.SessionID) string {
 	s := t.sessions[sid]
 	switch {
@@ -284,6 +289,8 @@ func (t *Table) State(now time.Time, sid lcfs.SessionID) string {
 		return ""
 	case !s.hello:
 		return "lost"
+	case s.resting:
+		return "resting"
 	case now.Sub(s.heard) >= SilentLimit:
 		return "late"
 	}

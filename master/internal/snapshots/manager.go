@@ -95,11 +95,15 @@ func (m *Manager) Start() {
 	}
 	m.Term.Go(func() {
 		for pause, looked := lookEvery, time.Now(); ; {
+			_, restChanged := m.Term.Loops().Watch()
 			select {
 			case <-m.Term.Done():
 				return
 			case <-m.wake:
-			case <-time.After(min(pause, time.Until(looked.Truncate(m.Minute).Add(m.Minute)))):
+			case <-restChanged:
+				m.hastenFirstSnapshot()
+			case <-m.Term.Loops().After(pause):
+			case <-time.After(time.Until(looked.Truncate(m.Minute).Add(m.Minute))):
 			}
 			pause = lookEvery
 			now := time.Now()
@@ -112,6 +116,15 @@ func (m *Manager) Start() {
 			}
 		}
 	})
+}
+
+// hastenFirstSnapshot makes the very first snapshot due as a rest begins, if it would otherwise
+// wake the disk soon afterwards.
+func (m *Manager) hastenFirstSnapshot() {
+	if left := time.Until(m.first); m.Term.Loops().IsResting() && left > 0 && left < firstAfterSoon {
+		m.first = time.Now()
+		m.makeRoomAndFollowSchedule(m.first)
+	}
 }
 
 // makeRoomAndFollowSchedule makes room and follows the schedule. It makes room even while the

@@ -14,6 +14,7 @@ import (
 	"lcfs/pkg/disk"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wait"
 )
 
 // Config configures a Machine.
@@ -24,7 +25,8 @@ type Config struct {
 	// it differ from the other masters: at a command of a newer lcfs, at a damaged page, or when
 	// the disk fails. Several goroutines may call it. If Fatal is nil or returns, the state panics.
 	Fatal func(err error)
-	Fault *fault.Set // points: state.checkpoint, state.checkpointed, state.restore
+	Fault *fault.Set  // points: state.checkpoint, state.checkpointed, state.restore
+	Loops *wait.Loops // each command wakes them; nil unless the volume is local
 }
 
 const (
@@ -201,6 +203,7 @@ func (m *Machine) View(f func(v *View)) {
 // skipped and return nil.
 func (m *Machine) Apply(entries []consensus.Entry) []any {
 	defer m.stopAtDamage()
+	m.cfg.Loops.Wake()
 	results := make([]any, len(entries))
 	commands := make([]parsedEntry, len(entries))
 	for i := range entries {

@@ -67,7 +67,7 @@ func (m *Machine) waitForFlush() {
 // runFlusher flushes the overlay every second, and whenever a generation is full, until Close.
 // It also stops the master if the store is damaged.
 func (m *Machine) runFlusher() {
-	tick := time.NewTicker(flushEvery)
+	tick := m.cfg.Loops.NewTicker(flushEvery)
 	defer tick.Stop()
 	for {
 		select {

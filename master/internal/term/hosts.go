@@ -41,7 +41,7 @@ func (t *Term) Hosts() map[lcfs.ServerID]string {
 // StoreHosts puts new names of machines into the state, until the term ends.
 func (t *Term) StoreHosts() {
 	h := &t.hosts
-	for t.Sleep(storeHostsEvery) {
+	for t.Pause(storeHostsEvery) {
 		h.mu.Lock()
 		unstored := maps.Clone(h.unstored)
 		h.mu.Unlock()

@@ -7,12 +7,8 @@ import (
 )
 
 // WatchStalls looks for stalls of this process until the term ends. The members seem silent after a
-// stall, until the leader has read their messages.
-func (t *Term) WatchStalls() {
-	t.stalls.Start()
-	defer t.stalls.Stop()
-	<-t.Done()
-}
+// stall, until the leader has read their messages. A rest of the loops counts as a stall.
+func (t *Term) WatchStalls() { t.stalls.Run(t.ctx) }
 
 // LastStall returns the last stall of this term, or the zero Stall.
 func (t *Term) LastStall() wait.Stall { return t.stalls.LastStall() }

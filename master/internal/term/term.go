@@ -97,6 +97,12 @@ func (t *Term) Done() <-chan struct{} { return t.ctx.Done() }
 // Sleep waits for d, and reports false if the term ends first.
 func (t *Term) Sleep(d time.Duration) bool { return wait.Sleep(t.ctx, d) == nil }
 
+// Loops returns the loops of this master, which rest only in a local volume.
+func (t *Term) Loops() *wait.Loops { return wait.LoopsOf(t.ctx) }
+
+// Pause is Sleep between two rounds of a loop; see wait.Loops.
+func (t *Term) Pause(d time.Duration) bool { return t.Loops().Sleep(t.ctx, d) == nil }
+
 // Over reports whether the term is over.
 func (t *Term) Over() bool { return t.ctx.Err() != nil }
 

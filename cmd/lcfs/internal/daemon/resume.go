@@ -84,7 +84,7 @@ func (s *Server) keepProcessNotes() error {
 // trackMasters keeps the holder's note up to date, until ctx ends: a mount may outlive all masters
 // that it has started with.
 func (s *Server) trackMasters(ctx context.Context) {
-	tick := wait.NewTicker(mastersInterval)
+	tick := wait.LoopsOf(ctx).NewTicker(mastersInterval)
 	defer tick.Stop()
 	var kept []string
 	for {

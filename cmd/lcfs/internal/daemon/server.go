@@ -117,6 +117,7 @@ type Server struct {
 }
 
 func newServer(ctx context.Context, cfg Config) *Server {
+	cfg.Volume.Loops = wait.NewLoops(nil)
 	return &Server{cfg: cfg, log: cfg.Volume.Log, told: ctx, mounts: map[int]*mount{}, ended: make(chan struct{}),
 		flushed: map[string]error{}}
 }
@@ -139,8 +140,13 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	return s, nil
 }
 
+// restAfter is the time for which the background work goes on after all mounts have begun to rest.
+const restAfter = 15 * time.Second
+
 // startBackgroundWork starts the work in the background, which lasts until ctx ends.
 func (s *Server) startBackgroundWork(ctx context.Context) {
+	ctx = wait.WithLoops(ctx, s.cfg.Volume.Loops)
+	go s.cfg.Volume.Loops.RestWhenIdle(ctx, restAfter, nil)
 	go client.Network{}.KeepRenewed(ctx, s.cfg.Volume.Identity, s.cfg.IdentityDir, s.Masters, s.log)
 	if s.cfg.Cluster == nil {
 		go s.trackMasters(ctx)

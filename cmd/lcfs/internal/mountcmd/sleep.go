@@ -15,7 +15,7 @@ import (
 // beforeSleepCommand is the program of lcfs-sleep.service.
 func beforeSleepCommand() *cobra.Command {
 	return &cobra.Command{Use: "before-sleep", Hidden: true, Args: cli.ExactArgs(0, "no arguments"),
-		Short: "Flush all mounts, and pause the programs that use them until this command ends",
+		Short: "Flush all mounts, put them to rest, and pause their programs until this command ends",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const what = "pause the programs that use mounts"
 			if !cli.IsRoot() {

@@ -174,7 +174,7 @@ func (s *statusReport) printServersAndMounts(w io.Writer) error {
 		row("chunkserver", string(c.ID), c.State, c.Addr, c.Host, describeBuild(c.Build), used, c.Zone)
 	}
 	for _, m := range s.Mounts {
-		row("mount", m.MountPoint, m.State, "", m.Host, describeBuild(m.Build), describeMount(&m))
+		row("mount", m.MountPoint, m.DescribeState(), "", m.Host, describeBuild(m.Build), describeMount(&m))
 	}
 	for _, dir := range s.LostFound {
 		advice := "see undone.txt there, take what you need, then remove it"

@@ -22,7 +22,8 @@
 // Flush asks all mounts at once, each through a helper process (flush.go). Only a process can take
 // on the ids of a mount's user, and only a kill ends its wait for unreachable servers. Flush then
 // waits for the helper's end, because the kernel could not freeze it. Lost changes stay unreported,
-// so their programs still get the errors. A mount that no path leads to is not flushed.
+// so their programs still get the errors. A mount that no path leads to is not flushed. Last, each
+// mount returns its leases and rests if it can, so that no other machine waits for this one.
 //
 // One goroutine searches, and another stops threads. The second is bound to its own thread, which
 // is the debugger. Both last as long as the process. Flush has a goroutine for each mount, which

@@ -34,7 +34,7 @@ type Unflushed struct {
 }
 
 // Flush has all mounts of the machine send their changes, at once and again when paused is closed.
-// It returns within 10 s. It needs root.
+// Then it puts them to rest. It returns within 10 s. It needs root.
 func Flush(ctx context.Context, paused <-chan struct{}) (failed []Unflushed) {
 	timeIsUp := make(chan struct{})
 	defer time.AfterFunc(sendTime+exitTime, func() { close(timeIsUp) }).Stop()
@@ -113,19 +113,27 @@ func findOption(at *mountinfo.Info, name string) string {
 // flushTwice does not wait for the pause at first, because a program that hangs in another mount
 // makes the pause take all the time.
 func (m *mount) flushTwice(ctx context.Context, paused <-chan struct{}) error {
-	if err := m.flush(ctx); err != nil {
+	if err := m.runHelper(ctx, flushTask); err != nil {
 		return err
 	}
 	select {
 	case <-paused:
-		return m.flush(ctx)
 	case <-ctx.Done():
 		return nil
 	}
+	if err := m.runHelper(ctx, flushTask); err != nil {
+		return err
+	}
+	_ = m.runHelper(ctx, restTask) // a mount that stays awake loses nothing
+	return nil
 }
 
-func (m *mount) flush(ctx context.Context) error {
-	helper := exec.CommandContext(ctx, "/proc/self/exe", append([]string{m.device, m.user, m.group}, m.paths...)...)
+// The first argument of the helper.
+const flushTask, restTask = "flush", "rest"
+
+func (m *mount) runHelper(ctx context.Context, task string) error {
+	args := append([]string{task, m.device, m.user, m.group}, m.paths...)
+	helper := exec.CommandContext(ctx, "/proc/self/exe", args...)
 	helper.Args[0], helper.Dir, helper.Env = FlushHelperName, "/", []string{}
 	said, err := helper.CombinedOutput()
 	switch {
@@ -140,19 +148,23 @@ func (m *mount) flush(ctx context.Context) error {
 // FlushHelperName is the name under which this program does nothing but RunFlushHelper.
 const FlushHelperName = "lcfs-flush"
 
-// RunFlushHelper flushes one mount for Flush, and returns the exit status.
+// RunFlushHelper flushes one mount for Flush or puts it to rest, and returns the exit status.
 func RunFlushHelper(args []string) int {
 	time.AfterFunc(sendTime+exitTime, func() { os.Exit(1) }) // the parent may have been killed
-	if err := flushAsOwner(args); err != nil {
+	ask := fs.FlushMount
+	if len(args) > 0 && args[0] == restTask {
+		ask = fs.RestMount
+	}
+	if err := askAsOwner(ask, args[min(1, len(args)):]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return 0
 }
 
-// flushAsOwner becomes the mount's user, because the kernel keeps even root out of a user's mount.
+// askAsOwner becomes the mount's user, because the kernel keeps even root out of a user's mount.
 // It finds the mount as root, because that user may need further groups on the way.
-func flushAsOwner(args []string) error {
+func askAsOwner(ask func(path string) error, args []string) error {
 	var device uint64
 	var user, group int
 	if _, err := fmt.Sscan(strings.Join(args, " "), &device, &user, &group); err != nil {
@@ -170,7 +182,7 @@ func flushAsOwner(args []string) error {
 	if path == "" {
 		return errors.New("no path leads to it")
 	}
-	err := fs.FlushMount(path)
+	err := ask(path)
 	if at, ok := errors.AsType[*os.PathError](err); ok {
 		return at.Err // the path means nothing to a person
 	}

@@ -60,9 +60,9 @@ function rivalry(m) {
 }
 
 function mount(m) {
-  const state = { live: "", late: "silent", lost: "not connected" }[m.state] ?? m.state, t = m.traffic;
+  const state = { live: "", away: "", late: "silent", lost: "not connected" }[m.state] ?? m.state, t = m.traffic;
   return el("tr",
-    el("td", el("div", el("b", m.host), " ", state && badge("warn", state), restartBadge(m)), el("div.soft", dotted(m.mount, volumeOf(m), version(m))),
+    el("td", el("div", el("b", m.host), " ", state && badge("warn", state), restartBadge(m)), el("div.soft", dotted(m.mount, m.resting && (m.state === "away" ? "away" : "resting"), volumeOf(m), version(m))),
       m.oldest_unsettled_s >= 1 && el("div.warn", `changes have waited for the masters for ${Math.floor(m.oldest_unsettled_s)}s`),
       m.rivals && rivalry(m), m.takeover && takeover(m.takeover)),
     ...(t ? [traffic(t.read_bytes_per_second, byteRate, t.read_bytes), traffic(t.written_bytes_per_second, byteRate, t.written_bytes),
@@ -70,7 +70,7 @@ function mount(m) {
 }
 
 // compareMounts ignores the traffic, so that rows keep their places.
-const isTroubled = m => !["live", "suspended"].includes(m.state) || m.oldest_unsettled_s >= 5;
+const isTroubled = m => ["late", "lost"].includes(m.state) || m.oldest_unsettled_s >= 5;
 const compareMounts = (a, b) => isTroubled(b) - isTroubled(a) || compareNames(`${a.host} ${a.mount} ${a.id}`, `${b.host} ${b.mount} ${b.id}`);
 
 // quota shows a project's use of bytes, files or metadata; unit writes their number.
