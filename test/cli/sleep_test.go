@@ -120,6 +120,28 @@ wait $hook
 // TestSleepWithoutServers lets the machine sleep although mounts cannot send their changes.
 func TestSleepWithoutServers(t *testing.T) { runAroundSleep(t, withoutServers) }
 
+// restsBeforeSleep has a mount with the volume lease and a change, and later with a lock.
+const restsBeforeSleep = threeOwners + `
+./lcfs master --init --data-dir master --advertise 127.0.0.1:9400 >log 2>&1 &
+await 'grep -qs ^ready log'
+./lcfs token create --role client --data-dir master | ./lcfs mount --join - apart
+state() { ./lcfs status --data-dir master | sed -n "s|^mount *$PWD/$1 *\([a-z]*\).*|\1|p"; }
+pause() { ./lcfs before-sleep >said 2>&1 & hook=$!; await 'grep -qs ready said'; }
+mkdir apart/made
+pause
+[ "$(state apart)" = resting ]
+kill $hook; wait $hook; rm said
+test -d apart/made
+[ "$(state apart)" = live ]
+flock apart/made sh -c 'echo >locked; exec sleep 1000' &
+await 'test -s locked'
+pause
+[ "$(state apart)" = live ]
+`
+
+// TestRestBeforeSleep finds a mount at rest, unless a program has a lock in it.
+func TestRestBeforeSleep(t *testing.T) { runAroundSleep(t, restsBeforeSleep) }
+
 // runAroundSleep runs scripts in one directory, each in namespaces of its own.
 func runAroundSleep(t *testing.T, scripts ...string) {
 	h := newHome(t)

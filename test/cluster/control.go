@@ -331,6 +331,7 @@ type Status struct {
 	Sessions []struct {
 		ID, Mount, State string
 		VolumeLease      bool `json:"volume_lease"`
+		Resting          bool
 	}
 	LostFound []string `json:"lost_found"`
 }

@@ -28,6 +28,7 @@ var actions = []action{
 	{"mount again", 1, false, inAnyVolume((*rig).mountAgain)},
 	{"use up a share of locks", 1, false, inAnyVolume((*rig).useUpLocks)},
 	{"count beside a sleeping laptop", 3, true, inAnyVolume((*rig).countBesideSleeper)},
+	{"let all mounts rest", 2, true, (*rig).letMountsRest},
 	{"run a Go program", 2, false, inAnyVolume((*rig).runGoProgram)},
 	{"get all files", 2, false, inAnyVolume((*rig).getAllFiles)},
 	{"kill a put", 4, true, inAnyVolume((*rig).killPut)},
