@@ -133,7 +133,7 @@ pause
 kill $hook; wait $hook; rm said
 test -d apart/made
 [ "$(state apart)" = live ]
-flock apart/made sh -c 'echo >locked; exec sleep 1000' &
+flock apart/lock sh -c 'echo >locked; exec sleep 1000' &
 await 'test -s locked'
 pause
 [ "$(state apart)" = live ]
