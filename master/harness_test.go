@@ -243,6 +243,8 @@ func (f *fakeMount) read(s grpc.BidiStreamingClient[wire.Up, wire.Down], answers
 		case !keepsLeases && len(d.GetRecall().GetDirs()) > 0: // these are returned already
 		case d.GetAlive() != nil:
 			f.warned.Store(d.GetAlive().Scarce)
+		case d.GetCompact() != nil && len(unasked) > cap(unasked)/2:
+			// the leader repeats its request, as this mount moves no bytes and the test reads none
 		case d.Id == 0:
 			unasked <- d
 		default:
