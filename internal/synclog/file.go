@@ -70,6 +70,7 @@ func (c *Config) createFile() (disk.File, error) {
 		return nil, err
 	}
 	blank := bytes.Repeat(blankSector, 1<<20/disk.SectorSize)
+	err = f.Preallocate(ringSize) // also turns copy-on-write off
 	for at := 0; err == nil && at < ringSize; at += len(blank) {
 		_, err = f.WriteAt(blank, int64(at))
 	}

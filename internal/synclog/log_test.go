@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lcfs/pkg/disk"
+	"lcfs/pkg/disktest"
 	"lcfs/pkg/lcfs"
 )
 
@@ -319,4 +320,14 @@ func FuzzRing(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestLogIsWrittenInPlace(t *testing.T) {
+	cfg := Config{Disk: disk.OS{}, Dir: disktest.Image(t, "btrfs", 256<<20)}
+	f, err := cfg.createFile()
+	must(t, err)
+	defer f.Close()
+	if disk.Copies(f, 0, ringSize) {
+		t.Error("btrfs copies the blocks of the log at each write")
+	}
 }
