@@ -1,6 +1,7 @@
 services:
   lcfs:
     image: localhost/lcfs
+    pull_policy: never
     container_name: lcfs
     command: mount -f /mnt/data
     user: "0"
