@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -74,6 +75,10 @@ func (p *port) stop(t *testing.T, signal syscall.Signal) {
 	check(t, err)
 }
 
+// readsLinksAsOpenSSH matches the versions to which WinSCP, libssh and AsyncSSH all send OpenSSH's
+// order.
+var readsLinksAsOpenSSH = regexp.MustCompile(`^SSH-2\.0-OpenSSH_[1-9]\.\d`)
+
 // dial accepts only the host key with the login's fingerprint.
 func (l login) dial(t *testing.T) (*sftp.Client, error) {
 	conn, err := ssh.Dial("tcp", l.address(), &ssh.ClientConfig{
@@ -88,6 +93,9 @@ func (l login) dial(t *testing.T) (*sftp.Client, error) {
 		return nil, err
 	}
 	t.Cleanup(func() { conn.Close() })
+	if !readsLinksAsOpenSSH.Match(conn.ServerVersion()) {
+		t.Errorf("clients reverse the links that they upload to %s", conn.ServerVersion())
+	}
 	return sftp.NewClient(conn)
 }
 

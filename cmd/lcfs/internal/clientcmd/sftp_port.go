@@ -107,6 +107,7 @@ const loginText = `Enter this in your SFTP program:
 
 Pin the host key: at the first connection, compare the fingerprint, and let the program save it.
 Accept no other key later: another user of this machine could be waiting for the password.
+GNOME's programs check no key on this address, so the pin does not protect them.
 For OpenSSH, lftp and rclone, add this line to known_hosts:
 
   %s

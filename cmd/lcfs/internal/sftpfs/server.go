@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	iofs "io/fs"
+	"math"
 	"os"
 	"path"
 	"strings"
@@ -193,6 +194,9 @@ func (s *server) changeAttrs(r *sftp.Request) error {
 	if err != nil {
 		return statusOf(err)
 	}
+	if r.AttrFlags().UidGid && !keepsOwner(old, a) {
+		return sftp.ErrSSHFxPermissionDenied
+	}
 	return s.persist(func() error { return setAttrs(f, old, r.AttrFlags(), a) }, fs.AttrOf(old).Ino)
 }
 
@@ -245,8 +249,15 @@ func (n named) Truncate(size int64) error {
 	return cmp.Or(h.Truncate(size), h.Close())
 }
 
-// setAttrs ignores owners, as the numbers of a laptop mean nothing in the volume. So it sets no
-// set-ID bits either, and keeps that of a directory's group, as chmod(1) does.
+// keepsOwner reports whether a file has the asked owner and group. The server changes neither: the
+// numbers of a laptop mean nothing in the volume. After a refusal, an editor saves in place.
+func keepsOwner(file iofs.FileInfo, asked *sftp.FileStat) bool {
+	uid, gid := fs.OwnerOf(file)
+	stays := func(asked, is uint32) bool { return asked == is || asked == math.MaxUint32 } // as in chown(2)
+	return stays(asked.UID, uid) && stays(asked.GID, gid)
+}
+
+// setAttrs sets no set-ID bits, and keeps that of a directory's group, as chmod(1) does.
 func setAttrs(f inode, old iofs.FileInfo, has sftp.FileAttrFlags, a *sftp.FileStat) (err error) {
 	if has.Size {
 		err = f.Truncate(int64(a.Size))

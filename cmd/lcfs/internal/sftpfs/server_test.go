@@ -88,7 +88,7 @@ func TestChanges(t *testing.T) {
 	run(t, func(r *rig) {
 		then := time.Unix(1e9, 0)
 		r.must(r.Mkdir("/d"), r.write("d/a", 0, "aaa"), r.write("d/b", 0, "b"), r.Symlink("a", "d/link"),
-			r.Truncate("d/a", 2), r.Chmod("d/a", 0o4600), r.Chtimes("d/a", then, then), r.Chown("d/a", 7, 7))
+			r.Truncate("d/a", 2), r.Chmod("d/a", 0o4600), r.Chtimes("d/a", then, then))
 		if is, err := r.Stat("../d/link"); err != nil || is.Size() != 2 || is.Mode() != 0o600 || !is.ModTime().Equal(then) {
 			r.Errorf("got %+v, %v", is, err)
 		}
@@ -107,6 +107,23 @@ func TestChanges(t *testing.T) {
 		if _, err := r.Lstat("d/link"); !errors.Is(err, iofs.ErrNotExist) {
 			r.Errorf("a removed link: %v", err)
 		}
+	})
+}
+
+// A program that saves through a new file must learn that the file has not got the old owner.
+func TestOwnerIsRefused(t *testing.T) {
+	run(t, func(r *rig) {
+		r.must(r.write("f", 0, "x"))
+		f, err := r.OpenFile("f", os.O_WRONLY)
+		r.must(err)
+		uid, gid := os.Getuid(), os.Getgid()
+		r.must(r.Chown("f", uid, gid), f.Chown(uid, gid), f.Chown(-1, gid))
+		for i, err := range []error{r.Chown("f", uid+1, gid), r.Chown("f", uid, gid+1), f.Chown(uid+1, -1)} {
+			if !errors.Is(err, iofs.ErrPermission) {
+				r.Errorf("change %d gives %v", i, err)
+			}
+		}
+		r.must(f.Close())
 	})
 }
 

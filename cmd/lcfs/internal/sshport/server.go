@@ -22,6 +22,10 @@ const (
 	lastWord    = 100 * time.Millisecond // for the answer to the last try
 )
 
+// version tells clients that a request for a symbolic link has OpenSSH's order. WinSCP looks for
+// that name at the start, and libssh needs a number behind it.
+const version = "SSH-2.0-OpenSSH_9.9 lcfs"
+
 // A Handler serves one channel of the subsystem sftp, and returns when ctx ends.
 type Handler func(ctx context.Context, channel io.ReadWriter) error
 
@@ -52,7 +56,7 @@ func Serve(ctx context.Context, listener net.Listener, login *Login, handle Hand
 // configureLogin admits each user name, as the port has one user. It counts only the passwords as
 // tries, since a client may first offer all keys of its agent.
 func (s *server) configureLogin(g *guest) *ssh.ServerConfig {
-	config, tries := &ssh.ServerConfig{ServerVersion: "SSH-2.0-lcfs", MaxAuthTries: -1}, 0
+	config, tries := &ssh.ServerConfig{ServerVersion: version, MaxAuthTries: -1}, 0
 	config.AddHostKey(g)
 	config.PasswordCallback = func(_ ssh.ConnMetadata, typed []byte) (*ssh.Permissions, error) {
 		pasted := strings.TrimSpace(string(typed))
