@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/units"
 )
 
 // ByName begins a text that can only mean the snapshot with the name behind it.
@@ -110,9 +109,8 @@ func (w When) explainUnknownName(op string, all []Snapshot) error {
 	lasting := slices.DeleteFunc(slices.Clone(all), Snapshot.IsBrief)
 	err := lcfs.Errorf(op, lcfs.NotFound, "no snapshot has the name %q, and that is not a time", w.Text)
 	if len(lasting) > 0 {
-		return err.WithRemedy(
-			"choose one by its name: %s; or give latest, yesterday, 14:00, 2026-12-20, or an age such as 2h",
-			spellAll(lasting[max(0, len(lasting)-namesShown):]))
+		return err.WithRemedy("choose one by its name: %s; or give latest, %s",
+			spellAll(lasting[max(0, len(lasting)-namesShown):]), examples)
 	}
 	if strings.EqualFold(w.Text, "latest") {
 		err = lcfs.Errorf(op, lcfs.NotFound, "the volume has no snapshot that counts as the latest yet")
@@ -140,7 +138,7 @@ var withSeconds = regexp.MustCompile(`\d[:.]\d\d[:.]\d\d`)
 
 // isExact reports whether w is an age, or a time with seconds.
 func (w When) isExact() bool {
-	_, isAge := units.ParseDuration(w.Text)
+	_, _, isAge := parseAge(w.Text)
 	return isAge || withSeconds.MatchString(w.Text)
 }
 

@@ -2,6 +2,7 @@ package when
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -11,6 +12,9 @@ import (
 
 // snapshotNames is the layout of the names of scheduled snapshots, in the master's local time.
 const snapshotNames = "2006-01-02_15.04"
+
+// examples end the remedy for a text that is no time.
+const examples = "yesterday, 14:00, 'yesterday 14:00', 2026-12-20, or an age such as 2h"
 
 // ParseMoment parses a time as a person writes it. A day stands for its end.
 func ParseMoment(when string, now time.Time) (time.Time, error) {
@@ -22,10 +26,9 @@ func ParseMoment(when string, now time.Time) (time.Time, error) {
 	case "yesterday":
 		return today.Add(-time.Second), nil
 	}
-	if d, ok := units.ParseDuration(when); ok && d >= 0 {
-		if d%units.Day == 0 && strings.ContainsAny(when, "dwDW") { // the same hour, also across a change of the clocks
-			return now.AddDate(0, 0, -int(d/units.Day)), nil
-		}
+	if d, inDays, ok := parseAge(when); ok && inDays { // the same hour, also across a change of the clocks
+		return now.AddDate(0, 0, -int(d/units.Day)), nil
+	} else if ok {
 		return now.Add(-d), nil
 	}
 	if t, ok := parseDateAndTime(when, now.Location()); ok {
@@ -34,18 +37,45 @@ func ParseMoment(when string, now time.Time) (time.Time, error) {
 	if t, err := time.ParseInLocation(time.DateOnly, when, now.Location()); err == nil {
 		return t.AddDate(0, 0, 1).Add(-time.Second), nil
 	}
+	if t, ok := parseTimeOfDay(when, now); ok {
+		return t, nil
+	}
+	return time.Time{}, lcfs.WithRemedy(fmt.Errorf("%.100q is not a time", when), "give %s", examples)
+}
+
+// parseAge reads "2h" and "2 hours ago". inDays means that the text counts whole days or weeks.
+func parseAge(text string) (d time.Duration, inDays, ok bool) {
+	text = strings.TrimSuffix(strings.ToLower(text), "ago")
+	d, ok = units.ParseDuration(strings.TrimSpace(text))
+	return d, d%units.Day == 0 && dayUnit.MatchString(text), ok && d >= 0
+}
+
+var (
+	dayUnit   = regexp.MustCompile(`\d\s*[dw]`)
+	timeOfDay = regexp.MustCompile(`^(?:(today|yesterday),?\s+(?:at\s+)?)?([\d:.]+)$`)
+)
+
+// parseTimeOfDay reads "yesterday 14:00". Without a day, the time is the last such one.
+func parseTimeOfDay(text string, now time.Time) (time.Time, bool) {
+	m := timeOfDay.FindStringSubmatch(strings.ToLower(text))
+	if m == nil {
+		return time.Time{}, false
+	}
+	day, clock := m[1], strings.ReplaceAll(m[2], ".", ":")
 	for _, layout := range []string{"15:04", time.TimeOnly} {
-		t, err := time.Parse(layout, strings.ReplaceAll(when, ".", ":"))
+		t, err := time.Parse(layout, clock)
 		if err != nil {
 			continue
 		}
-		at := time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), 0, now.Location())
-		if at.After(now) {
-			at = at.AddDate(0, 0, -1)
+		on := func(day int) time.Time {
+			return time.Date(now.Year(), now.Month(), day, t.Hour(), t.Minute(), t.Second(), 0, now.Location())
 		}
-		return at, nil
+		if day == "yesterday" || (day == "" && on(now.Day()).After(now)) {
+			return on(now.Day() - 1), true
+		}
+		return on(now.Day()), true
 	}
-	return time.Time{}, fmt.Errorf("%q is not a time", when)
+	return time.Time{}, false
 }
 
 func parseDateAndTime(text string, zone *time.Location) (time.Time, bool) {

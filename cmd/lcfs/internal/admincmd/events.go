@@ -48,8 +48,7 @@ which cover a month or more. Times are in this machine's time zone.`,
 			if cmd.Flags().Changed("since") {
 				from, err := when.ParseSince(since, time.Now())
 				if err != nil {
-					return cli.UsageError(cmd, "--since is a time such as 2h, yesterday, 2026-12-20 or '2026-12-20 18:30', not %q",
-						since)
+					return cli.RefuseValue(cmd, "since", err)
 				}
 				q = &wire.EventsRequest{Since: from.UnixNano()}
 			}

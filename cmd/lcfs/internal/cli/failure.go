@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -68,6 +69,14 @@ func Fail(what string, err error, remedy string) error {
 // UsageError returns the error for an invalid command line.
 func UsageError(cmd *cobra.Command, format string, args ...any) error {
 	return wrapUsageError(cmd, nil, format, args...)
+}
+
+// RefuseValue is UsageError for the value of an option, whose parser has given the reason and the
+// remedy.
+func RefuseValue(cmd *cobra.Command, option string, err error) error {
+	why, remedy := splitReason(err)
+	return &Failure{What: NameOf(cmd), Why: "--" + option + ": " + why,
+		Remedy: cmp.Or(remedy, "see '"+cmd.CommandPath()+" --help'"), Status: ExitUsage, Cause: err}
 }
 
 func wrapUsageError(cmd *cobra.Command, cause error, format string, args ...any) error {

@@ -43,7 +43,7 @@ type Choice struct {
 func Choose(cmd *cobra.Command, arg, from string) (c *Choice, err error) {
 	fits, err := parseFrom(from, time.Now())
 	if err != nil {
-		return nil, cli.UsageError(cmd, "--from cannot be %q: want the number of a copy, or a time such as yesterday", from)
+		return nil, cli.RefuseValue(cmd, "from", lcfs.WithRemedy(err, "%s; or the number of a copy", lcfs.RemedyOf(err)))
 	}
 	c = &Choice{cmd: cmd, arg: arg}
 	if c.Spec, err = Resolve(cmd.Context(), arg); err != nil {
