@@ -3,6 +3,7 @@ package nomount
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,8 +26,9 @@ func TestExclude(t *testing.T) {
 		writeNamed(t, r.from, append(skipped, kept...)...)
 		writeNamed(t, m.local("wanted"), kept...)
 		m.run(t, r.with("--exclude=[")...).want(t, 2, "no pattern")
+		m.with("MSYSTEM=MINGW64").run(t, r.with("--exclude=C:/Program Files/Git/top")...).want(t, 2, "Git Bash")
 		wantMissing(t, r.to)
-		m.wantCounts(t, counts{Copied: len(kept)}, r.with("--exclude=*.tmp", "--exclude=node_modules",
+		m.wantCounts(t, counts{Copied: len(kept)}, r.with("--exclude=*.tmp", "--exclude=node_modules\r",
 			"--exclude=cache/", "--exclude=/top", "--exclude=a,b", "--exclude", objects)...)
 		wantSame(t, m.local("wanted"), r.to)
 	})
@@ -133,5 +135,34 @@ func TestFromTimes(t *testing.T) {
 		m.run(t, "rm", m.remote("file")).want(t, 0)
 		get("10m").want(t, 0, "warning", "the snapshot with this name").wantOutput(t, "two")
 		m.run(t, "ls", "--from", "10m", m.remote("f*")).wantOutput(t, m.remote("file\n"))
+	})
+}
+
+// TestMisreadPaths tries paths that would silently mean something else.
+func TestMisreadPaths(t *testing.T) {
+	forMembers(t, func(t *testing.T, m *machine) {
+		writeNamed(t, m.mounted(""), "d/a.tmp", "d/e/b.tmp", "d/e/f/c.tmp")
+		writeNamed(t, m.home, "file")
+		refused := map[string]string{m.remote("d/**/*.tmp"): "**", m.remote("d/[[:alpha:]]*"): "classes"}
+		for path, reason := range refused {
+			m.run(t, "rm", "-f", path).wantRefusal(t, reason)
+			m.run(t, "mv", path, m.name).wantRefusal(t, reason)
+			m.run(t, "get", path, "copy").wantRefusal(t, reason)
+		}
+		refused = map[string]string{m.remote("d/a.tmp\r"): "carriage return", "C:/Program Files/Git/d": "Git Bash"}
+		if m.kind != windows {
+			check(t, os.Symlink(m.mounted(""), m.local("Team")))
+			refused[m.local("Team/d")], refused["Team/d"] = "mount point", "mount point"
+		}
+		for path, reason := range refused {
+			m.run(t, "rm", "-rf", path).wantRefusal(t, reason)
+			m.run(t, "mkdir", "-p", path).wantRefusal(t, reason)
+			m.run(t, "ls", path).wantRefusal(t, reason)
+			if r := m.run(t, "put", "file", path); r.status == 0 || !strings.Contains(r.said, reason) {
+				t.Errorf("%s ends with %d: %s", r.command, r.status, r.said)
+			}
+		}
+		wantNames(t, m.mounted("d"), "a.tmp", "e")
+		wantNames(t, m.mounted("d/e"), "b.tmp", "f")
 	})
 }

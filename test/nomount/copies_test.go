@@ -154,7 +154,17 @@ func TestSnapshot(t *testing.T) {
 		wantContent(t, m.local("past/file"), []byte("old"))
 		m.run(t, "ls", "--from", m.name, m.name).wantOutput(t, "file\n")
 		m.run(t, "get", m.remote("file"), "-").wantOutput(t, "new")
-		m.run(t, "get", "--from", "unknown", m.remote("file"), "-").wantRefusal(t, "unknown")
+		m.run(t, "get", "--from", "unknown", m.remote("file"), "-").wantRefusal(t, "unknown", "not a time")
+		m.run(t, "ls", "--from", "0 seconds ago", m.name).want(t, 0)
+
+		check(t, os.Remove(m.mounted("file")))
+		m.cluster.MustRun(t, "snapshot", "create", m.name+"-without")
+		advice := "the last snapshot with " + m.remote("file")
+		m.run(t, "get", m.remote("later"), m.remote("file"), "some").want(t, 1, advice)
+		m.run(t, "get", m.remote("fil*"), "-").wantRefusal(t, "--from ")
+		said := m.run(t, "get", "--from", m.name+"-without", m.remote("file")).want(t, 1, advice).said
+		_, name, _ := strings.Cut(said, "use --from ") // other tests take snapshots, too
+		m.run(t, "get", "--from", strings.TrimSpace(name), m.remote("file"), "-").want(t, 0)
 	})
 }
 

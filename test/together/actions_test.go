@@ -32,6 +32,7 @@ var actions = []action{
 	{"run a Go program", 2, false, inAnyVolume((*rig).runGoProgram)},
 	{"get all files", 2, false, inAnyVolume((*rig).getAllFiles)},
 	{"kill a put", 4, true, inAnyVolume((*rig).killPut)},
+	{"resume a put and a get", 2, true, inAnyVolume((*rig).resumeCopies)},
 	{"warm the disk cache", 2, false, inAnyVolume((*rig).warmCache)},
 	{"damage the disk cache", 2, false, (*rig).damageCache},
 	{"clear the disk cache", 1, false, (*rig).clearCache},

@@ -327,3 +327,43 @@ func (r *rig) killPut() {
 	r.update(func(m *model) { maps.Copy(m.files, files) })
 	r.Must(errors.Join(compareTree(mount, dir, r.now().files), os.RemoveAll(local)))
 }
+
+// resumeCopies kills the put of a large file, and then its get. The next runs have to complete
+// them.
+func (r *rig) resumeCopies() {
+	c, dir := r.copier, chooseOne(r, areas...)+"/resumed"
+	local, err := os.MkdirTemp(c.home, "large-")
+	r.Must(err)
+	content := make([]byte, 40<<20)
+	harness.FillMixed(r.Rand, content)
+	r.Must(os.WriteFile(local+"/image", content, 0o644))
+	resume := func(verb, from, to, shown string) {
+		cmd, ended := c.command(verb, from, to), make(chan error, 1)
+		r.Must(cmd.Start())
+		go func() { ended <- awaitCommand(cmd, nil) }()
+		var found []string
+		for ; len(ended) == 0 && len(found) < 2; time.Sleep(5 * time.Millisecond) { // the draft and its checkpoint
+			found, _ = filepath.Glob(shown + "/.lcfs-*")
+		}
+		_ = cmd.Process.Kill() // it may have ended
+		r.note("  a %s of a large file ends with %v", verb, <-ended)
+		r.disturb()
+		cluster.Wait(r, "a "+verb+" to remove the drafts", func() error {
+			r.stopIfFailed()
+			r.Must(c.run(verb, from, to))
+			if found, _ := filepath.Glob(shown + "/.lcfs-*"); len(found) > 0 {
+				return fmt.Errorf("%s has %v", to, found)
+			}
+			return nil
+		})
+	}
+	resume("put", local, dir, filepath.Join(r.anyMount(), dir))
+	r.update(func(m *model) { m.files[dir+"/image"] = newVersion(content) })
+	r.Must(compareTree(r.anyMount(), dir, r.now().files))
+	resume("get", dir, local+"/back", local+"/back")
+	got, err := os.ReadFile(local + "/back/image")
+	if r.Must(errors.Join(err, os.RemoveAll(local))); !bytes.Equal(got, content) {
+		r.Fatalf("the resumed get of %s has wrong bytes", dir)
+	}
+	r.removeAll(dir)
+}

@@ -78,7 +78,7 @@ func (r *changeRun) runChanges(args []string, verb string, change func() error) 
 	}
 	return r.use(r.cmd, true, func(ctx context.Context, s session) error {
 		r.ctx, r.session, r.root = ctx, s, s.Root(ctx)
-		if err := cmp.Or(s.refuseReadOnly(r.cmd), refuseMountPaths(r.cmd, r.root, args)); err != nil {
+		if err := cmp.Or(s.refuseReadOnly(r.cmd), refuseMisreadPaths(r.cmd, r.root, args...)); err != nil {
 			return err
 		}
 		if err := cmp.Or(change(), s.Sync(s.calls), ctx.Err()); err != nil {

@@ -20,7 +20,8 @@ import (
 
 const aboutPlaces = `TARGET is the name of the copy, so the same command can run again; it then skips the files with equal size and
 time. The copies go into TARGET if it ends in a slash or is '.', if there are several, or if a file meets a directory.
-Missing directories are created, and nothing is deleted.
+Missing directories are created, and nothing is deleted. After an interruption, the same command resumes the files of
+16 MiB or more.
 
 At a terminal, the command asks before it replaces a file that is newer than its source. Elsewhere it replaces that file,
 and names it. --update leaves newer files alone.
@@ -79,28 +80,33 @@ func (r *copyRun) checkFlags(cmd *cobra.Command, isStream bool) error {
 		return cli.UsageError(cmd, "--dry-run, --update and --exclude do not work with '-'")
 	}
 	for _, text := range r.exclude {
-		p, err := transfer.ParsePattern(text, platform.System)
+		meanings, err := transfer.ParsePatterns(text, platform.System)
 		if err != nil {
 			return cli.UsageError(cmd, "--exclude %.100q is no pattern: %v", text, err)
 		}
-		r.patterns = append(r.patterns, p)
+		r.patterns = append(r.patterns, meanings...)
 	}
 	return nil
 }
 
 // runCopy shows the progress and the result of a copy.
-func (r *copyRun) runCopy(ctx context.Context, cmd *cobra.Command, target string,
+func (r *copyRun) runCopy(ctx context.Context, cmd *cobra.Command, s session, target string,
 	run func(transfer.Options) error) error {
 	o := transfer.Options{IgnoreTimes: r.ignoreTimes, System: platform.System, Counts: &r.counts, Exclude: r.patterns,
+		User:       fmt.Sprint(s.member.Keys.MemberKey(), "/", os.Getuid()),
+		KeepDraft:  func(source, draft string) { noteKeptDraft(cmd, source, draft) },
 		LeaveOut:   func(path string, why error) { r.noteLeftOut(cmd, path, why) },
 		MayReplace: func(c transfer.Conflict) (bool, error) { return r.settleConflict(ctx, cmd, c) }}
 	if r.dryRun {
-		o.Plan = func(s transfer.Step) { r.plan = append(r.plan, s) }
+		o.Plan = func(step transfer.Step) { r.plan = append(r.plan, step) }
 	}
 	began := time.Now()
 	end := cli.ShowProgress(ctx, cmd.ErrOrStderr(), func() string { return r.describeProgress(time.Since(began)) })
 	err := run(o)
 	end()
+	if r.counts.Undated.Load() > 0 {
+		cli.PrintWarning(cmd, "the disk has refused the times of the copies, so they look newer than their sources")
+	}
 	if err != nil {
 		return explainPath(cmd.Name(), err)
 	}
@@ -128,6 +134,11 @@ func (r *copyRun) noteLeftOut(cmd *cobra.Command, path string, why error) {
 	}
 }
 
+func noteKeptDraft(cmd *cobra.Command, source, draft string) {
+	cli.NewProgressLine(cmd.ErrOrStderr()).Clear()
+	cmd.PrintErrf("lcfs: a part of %s stays in %s; the same command resumes it\n", cli.Escape(source), cli.Escape(draft))
+}
+
 // printResult writes the JSON, or the plan of a dry run.
 func (r *copyRun) printResult(cmd *cobra.Command) error {
 	slices.SortFunc(r.plan, func(a, b transfer.Step) int { return strings.Compare(a.To, b.To) })
@@ -139,7 +150,8 @@ func (r *copyRun) printResult(cmd *cobra.Command) error {
 		return explainPath(cmd.Name(), out.Flush())
 	}
 	result := map[string]any{"copied": r.counts.Copied.Load(), "bytes": r.counts.Bytes.Load(),
-		"unchanged": r.counts.Unchanged.Load(), "left_out": r.counts.LeftOut.Load(),
+		"resumed_bytes": r.counts.Resumed.Load(),
+		"unchanged":     r.counts.Unchanged.Load(), "left_out": r.counts.LeftOut.Load(),
 		"names_left_out": append([]leftOut{}, r.leftOut...),
 		"newer":          r.newer.count, "names_newer": append([]newerFile{}, r.newer.files...)}
 	if r.dryRun {
@@ -155,6 +167,9 @@ func (r *copyRun) describeResult(target string) string {
 	}
 	result := fmt.Sprintf("%s (%s) %s to %s, %d unchanged", units.Count(r.counts.Copied.Load(), "file"),
 		cli.Size(uint64(r.counts.Bytes.Load())), verb, target, r.counts.Unchanged.Load())
+	if resumed := r.counts.Resumed.Load(); resumed > 0 {
+		result += ", " + cli.Size(uint64(resumed)) + " resumed"
+	}
 	if r.update && r.newer.count > 0 {
 		result += fmt.Sprintf(", %d newer there", r.newer.count)
 	}

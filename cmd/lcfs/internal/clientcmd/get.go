@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	iofs "io/fs"
 	"math"
 	"os"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -15,6 +17,7 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/transfer"
 	"lcfs/fs"
+	"lcfs/pkg/lcfs"
 )
 
 func getCommand() *cobra.Command {
@@ -34,7 +37,7 @@ standard output. ` + aboutWildcards + `
 			if target == "-" && r.asJSON {
 				return cli.UsageError(cmd, "--json and the TARGET '-' both need the standard output")
 			}
-			if err := r.checkFlags(cmd, target == "-"); err != nil {
+			if err := cmp.Or(r.checkFlags(cmd, target == "-"), refuseDrivePatterns(cmd, r.exclude, nil)); err != nil {
 				return err
 			}
 			return r.use(cmd, false, func(ctx context.Context, s session) error {
@@ -42,31 +45,62 @@ standard output. ` + aboutWildcards + `
 				if err != nil {
 					return err
 				}
-				paths, hasWildcard, err := expandVolumePaths(root, sources, allWildcards)
-				if err != nil {
-					return explainPath("get", err)
-				}
-				if target == "-" {
-					return explainPath("get", printFiles(ctx, cmd.OutOrStdout(), root, paths))
-				}
-				dest := parseLocalPath(target)
-				if _, isSource, _ := expandVolumePaths(root, []string{target}, sureWildcards); isSource || hasWildcard {
-					if err := refusePatternAsTarget(cmd, dest, os.Lstat); err != nil {
-						return err
-					}
-				}
-				if hasWildcard { // also if only one file matches
-					dest = cmp.Or(dest, ".") + "/"
-				}
-				return r.runCopy(ctx, cmd, target, func(o transfer.Options) error {
-					return transfer.Get(ctx, root, paths, dest, o)
-				})
+				return r.getPaths(ctx, cmd, s, root, sources, target)
 			})
 		},
 	}
 	r.declare(cmd)
 	declareFrom(cmd, &snapshot)
 	return cmd
+}
+
+// getPaths copies the typed sources below root.
+func (r *copyRun) getPaths(ctx context.Context, cmd *cobra.Command, s session, root *fs.Root, sources []string,
+	target string) error {
+	if err := cmp.Or(refuseMisreadPaths(cmd, root, sources...), refuseLineEnd(cmd, target, os.Lstat)); err != nil {
+		return err
+	}
+	paths, hasWildcard, err := expandVolumePaths(root, sources, allWildcards)
+	if err != nil {
+		return explainPath("get", err)
+	}
+	advise := func(path string, why error) string {
+		isTyped := func(arg string) bool { return parseVolumePath(root, arg) == path }
+		if !transfer.IsMissing(why) || !slices.ContainsFunc(sources, isTyped) {
+			return ""
+		}
+		return s.adviseLastSnapshot(ctx, root, path)
+	}
+	addRemedy := func(err error) error {
+		if at, ok := errors.AsType[*iofs.PathError](err); ok {
+			if remedy := advise(at.Path, at.Err); remedy != "" {
+				at.Err = lcfs.WithRemedy(at.Err, "%s", remedy)
+			}
+		}
+		return err
+	}
+	if target == "-" {
+		return explainPath("get", addRemedy(printFiles(ctx, cmd.OutOrStdout(), root, paths)))
+	}
+	dest := parseLocalPath(target)
+	if _, isSource, _ := expandVolumePaths(root, []string{target}, sureWildcards); isSource || hasWildcard {
+		if err := refusePatternAsTarget(cmd, dest, os.Lstat); err != nil {
+			return err
+		}
+	}
+	if hasWildcard { // also if only one file matches
+		dest = cmp.Or(dest, ".") + "/"
+	}
+	return r.runCopy(ctx, cmd, s, target, func(o transfer.Options) error {
+		leaveOut := o.LeaveOut
+		o.LeaveOut = func(path string, why error) {
+			leaveOut(path, why)
+			if remedy := advise(path, why); remedy != "" {
+				cmd.PrintErrln("lcfs: " + cli.EscapeMessage(remedy))
+			}
+		}
+		return addRemedy(transfer.Get(ctx, root, paths, dest, o))
+	})
 }
 
 // printFiles writes files to w, one after the other.

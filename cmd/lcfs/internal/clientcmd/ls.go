@@ -70,6 +70,9 @@ a dot, and escapes control characters. With several PATHs or with --recursive, i
 				if l.root, err = s.openRoot(cmd, l.snapshot); err != nil {
 					return err
 				}
+				if err := refuseMisreadPaths(cmd, l.root, args...); err != nil {
+					return err
+				}
 				if !cmd.Flag("all").Changed {
 					l.hidesRecentIn, _ = s.SnapshotDir(s.calls) // without an answer, the listing fails, too
 				}

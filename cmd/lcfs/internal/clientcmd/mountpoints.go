@@ -13,8 +13,6 @@ import (
 	"lcfs/cmd/lcfs/internal/cli"
 	"lcfs/cmd/lcfs/internal/membership"
 	"lcfs/cmd/lcfs/internal/settings"
-	"lcfs/cmd/lcfs/internal/transfer"
-	"lcfs/fs"
 )
 
 // refuseOtherVolume refuses a change of the first volume if the working directory, or an argument
@@ -76,19 +74,24 @@ func describeRelativePath(args []string) string {
 	return ""
 }
 
-// refuseMountPaths fails for a path that begins with a mount point, unless the volume has such a
-// directory, too. Otherwise rm -f and mkdir -p would succeed, and do something else.
-func refuseMountPaths(cmd *cobra.Command, root *fs.Root, args []string) error {
-	points := listMountPoints()
-	for _, arg := range args {
-		point := points.findAround(arg)
-		if point == "" {
-			continue
-		}
-		if _, err := root.Lstat(parseVolumePath(root, point)); transfer.IsMissing(err) {
-			return cli.Fail(cmd.Name(), fmt.Errorf("%s begins with a mount point, but paths begin at the volume's top", arg),
-				"use the shell's "+cmd.Name()+" there, without 'lcfs'")
+// findEntrance returns the shortest start of an argument that lies in a mount as a local path, also
+// through links; or "". A single relative name has none, and nor has a relative path inside a
+// mount: see describeRelativePath.
+func (all mountPoints) findEntrance(arg string) string {
+	here := ""
+	if !strings.HasPrefix(arg, "/") {
+		here, _ = syscall.Getwd()
+	}
+	if len(all) == 0 || !strings.Contains(arg, "/") || all.findAround(here) != "" {
+		return ""
+	}
+	start := ""
+	for name := range strings.SplitAfterSeq(arg, "/") {
+		start += name
+		local := filepath.Join(here, start)
+		if all.findAround(local) != "" || all.findAround(settings.ResolveLinks(local)) != "" {
+			return strings.TrimSuffix(start, "/")
 		}
 	}
-	return nil
+	return ""
 }

@@ -41,9 +41,10 @@ the hidden junctions such as "My Music". A build that gives its files a fixed ti
 				return cli.UsageError(cmd, "'-' must be the only SOURCE, and needs a TARGET in the volume")
 			}
 			if filepath.VolumeName(target) != "" && filepath.IsAbs(target) {
-				return cli.UsageError(cmd, "the last argument is a path in the volume, which has no drives")
+				return cli.UsageError(cmd, "the last argument is a path in the volume, which has no drives; "+adviseDrive)
 			}
-			if err := cmp.Or(r.checkFlags(cmd, isStream), r.refuseOtherVolume(cmd, target)); err != nil {
+			if err := cmp.Or(r.checkFlags(cmd, isStream), refuseDrivePatterns(cmd, r.exclude, sources),
+				r.refuseOtherVolume(cmd, target)); err != nil {
 				return err
 			}
 			if looksLikeSource(sources[0], target) && cli.CanAsk() {
@@ -53,17 +54,17 @@ the hidden junctions such as "My Music". A build that gives its files a fixed ti
 				}
 			}
 			return r.use(cmd, true, func(ctx context.Context, s session) error {
-				if err := s.refuseReadOnly(cmd); err != nil {
+				root := s.Root(s.calls)
+				if err := cmp.Or(s.refuseReadOnly(cmd), refuseMisreadPaths(cmd, root, target)); err != nil {
 					return err
 				}
-				root := s.Root(s.calls)
 				target := parseVolumePath(root, target)
 				if platform.System == "windows" {
 					if err := refusePatternAsTarget(cmd, target, root.Lstat); err != nil {
 						return err
 					}
 				}
-				return r.runCopy(ctx, cmd, target, func(o transfer.Options) error {
+				return r.runCopy(ctx, cmd, s, target, func(o transfer.Options) error {
 					if isStream {
 						return transfer.PutStream(ctx, s.calls, s.Volume, readUntil(ctx, cmd.InOrStdin()), target, o)
 					}

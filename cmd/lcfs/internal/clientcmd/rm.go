@@ -22,7 +22,7 @@ func rmCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm PATH...", Short: "Remove files of the volume, without a mount",
 		Long: `Removes each PATH from the volume. A directory needs -r. A symbolic link goes, and its target stays.
-'lcfs get --from 5m PATH' fetches a removed file, while a snapshot has it.
+'lcfs get PATH' then names the last snapshot that has it.
 
 ` + aboutSureWildcards + `
 

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/cli"
+	"lcfs/cmd/lcfs/internal/transfer"
 	"lcfs/fs"
 	"lcfs/internal/when"
 	"lcfs/pkg/lcfs"
@@ -64,26 +66,40 @@ func (s session) chooseSnapshot(cmd *cobra.Command, text string) (string, error)
 		all = append(all, when.Snapshot{Name: i.Name, Taken: i.Taken, Recent: i.Recent, Expires: i.Expires})
 	}
 	i, err := w.Choose(all)
-	switch {
-	case err == nil:
-		cmd.PrintErrf("reading the snapshot %s, taken %s\n", cli.Escape(all[i].Name), formatTime(all[i].Taken))
-		return all[i].Name, nil
-	case w.Time.IsZero() || len(all) == 0:
-		return "", lcfs.WithRemedy(errors.New("there is none"), "%s", s.adviseSnapshots(s.calls))
+	if err != nil {
+		return "", err
 	}
-	return "", err
+	cmd.PrintErrf("reading the snapshot %s, taken %s\n", cli.Escape(all[i].Name), formatTime(all[i].Taken))
+	return all[i].Name, nil
 }
 
 func formatTime(t time.Time) string { return t.Local().Format(time.DateTime) }
 
-func (s session) adviseSnapshots(ctx context.Context) string {
-	all, _ := s.History(ctx)
+// adviseLastSnapshot names the last snapshot in which a path or a pattern finds a file, if it finds
+// none below root. It returns "" if no snapshot is known to have one.
+func (s session) adviseLastSnapshot(ctx context.Context, root *fs.Root, pattern string) string {
+	if hasMatch(root, pattern) {
+		return ""
+	}
+	const patience = 5 * time.Second // a mistyped path is in none of perhaps hundreds
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	all, _ := s.History(ctx) // the caller has an error already
 	dir, _ := s.SnapshotDir(ctx)
-	if len(all) == 0 {
-		return "the volume has no snapshots"
+	for _, snapshot := range slices.Backward(all) {
+		past, err := s.Root(ctx).OpenRoot(dir + "/" + snapshot.Name)
+		if err == nil && hasMatch(past, pattern) {
+			return fmt.Sprintf("the last snapshot with %s was taken %s: use --from %s", pattern,
+				formatTime(snapshot.Taken), cli.QuoteForShell(snapshot.Name))
+		}
 	}
-	if !slices.ContainsFunc(all, func(i fs.SnapshotInfo) bool { return !i.Recent }) {
-		dir = "-a " + dir
+	return ""
+}
+
+func hasMatch(root *fs.Root, pattern string) bool {
+	paths, err := transfer.ExpandWildcards(root, pattern, allWildcards)
+	if err == nil {
+		_, err = root.Stat(paths[0])
 	}
-	return "'lcfs ls " + dir + "' lists the snapshots"
+	return err == nil
 }

@@ -38,11 +38,14 @@ type source interface {
 type Options struct {
 	IgnoreTimes bool   // also copy the files with equal size and time
 	System      string // as runtime.GOOS; it decides the rules for local names
+	User        string // a copy resumes only the drafts of this user
 	// HasLosses reports whether the volume may have chunks that cannot be read. A put then skips
 	// only the files that can be read. It may be nil.
 	HasLosses func() bool
 	// LeaveOut gets each source that is not copied, one call at a time.
 	LeaveOut func(path string, why error)
+	// KeepDraft gets each draft that stays for the next run, one call at a time. It may be nil.
+	KeepDraft func(source, draft string)
 	// MayReplace decides about each source whose target is newer, one call at a time. An error
 	// leaves the source out. If it is nil, the copy replaces such a target.
 	MayReplace func(Conflict) (bool, error)
@@ -59,7 +62,9 @@ type Counts struct {
 	Copied, Unchanged, LeftOut atomic.Int64 // files and links; LeftOut also counts directories
 	Bytes                      atomic.Int64 // in the copied files
 	Read                       atomic.Int64 // bytes so far
-	Begun                      atomic.Int64 // bytes in the files that the copy has opened
+	Begun                      atomic.Int64 // bytes in the files that the copy has opened, less Resumed
+	Resumed                    atomic.Int64 // bytes that earlier runs have copied
+	Undated                    atomic.Int64 // copies whose time or permissions the disk has refused
 
 	target atomic.Pointer[volumeTarget] // of a put
 	sent   atomic.Int64                 // the last result of Sent
@@ -93,6 +98,8 @@ type item struct {
 	tops       []string // the spellings of the typed source at or above from
 	below      string   // the rest of from
 	isOnlyForm bool     // no other source for dir has this name in another Unicode form
+
+	resumable *oldDraft // or nil
 }
 
 func (it item) to() string { return path.Join(it.dir.path, it.name) }
@@ -141,10 +148,11 @@ func (c *copier) copyAll(top *directory, items []item) error {
 	for range workers {
 		working.Go(c.copyQueued)
 	}
-	if items[0].name != "." { // otherwise enterDir does that
-		c.removeOldDrafts(top, topSearch)
+	var drafts resumable
+	if items[0].name != "." { // otherwise copyDir does that
+		drafts = c.sweepDrafts(top, c.limitSearch(items))
 	}
-	c.walkTyped(items)
+	c.walkTyped(items, drafts)
 	close(c.queue)
 	working.Wait()
 	if c.written != nil {
@@ -157,7 +165,7 @@ func (c *copier) copyAll(top *directory, items []item) error {
 	return context.Cause(c.ctx)
 }
 
-func (c *copier) walkTyped(items []item) {
+func (c *copier) walkTyped(items []item, drafts resumable) {
 	taken, excluded := map[string]bool{}, 0
 	c.markOnlyForms(items)
 	c.hasOneSource = len(items) == 1
@@ -173,7 +181,7 @@ func (c *copier) walkTyped(items []item) {
 		case taken[it.name]:
 			c.report(it, errors.New("an earlier source has the same name"))
 		default:
-			taken[it.name] = true
+			taken[it.name], it.resumable = true, drafts.take(it.name)
 			c.walk(it, info.IsDir())
 		}
 	}
@@ -216,6 +224,7 @@ func (c *copier) copyDir(it item) error {
 		top, _ := c.to.Lstat(dir.path) // without it, maxPath ends the descent
 		c.top, c.topInode = dir.path, inodeOf(top)
 	}
+	drafts := c.sweepDrafts(dir, 0)
 	entries, err := c.from.list(it.from) // after an error, some may be there
 	taken := map[string]bool{}
 	for _, e := range entries {
@@ -229,10 +238,17 @@ func (c *copier) copyDir(it item) error {
 			below: it.below + "/" + e.Name(), isOnlyForm: forms.isOnly(e.Name())}
 		if !c.isClutter(e) && !c.isExcluded(below, e.IsDir()) {
 			below.name = c.composeName(below, taken)
+			below.resumable = drafts.take(below.name)
 			c.walk(below, e.IsDir())
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	for _, old := range drafts { // their sources are gone, or excluded
+		c.removeOldDraft(old)
+	}
+	return nil
 }
 
 // isClutter reports whether lcfs or the source's system has made an entry for its own use.
@@ -331,17 +347,15 @@ func (c *copier) enterDir(it item, info fs.FileInfo) (*directory, error) {
 	if needsRight && c.Plan == nil && c.to.Chmod(it.to(), old.Mode()|0o700) == nil {
 		c.created = append(c.created, createdDir{item: it, perm: old.Mode().Perm()}) // read-only, as its source
 	}
-	dir := &directory{path: it.to()}
-	c.removeOldDrafts(dir, 0)
-	return dir, nil
+	return &directory{path: it.to()}, nil
 }
 
 func (c *copier) finishDir(d createdDir) error {
-	err := c.to.Chtimes(d.to(), time.Time{}, d.modified)
+	err := c.skipRefusal(c.to.Chtimes(d.to(), time.Time{}, d.modified))
 	if added := 0o700 &^ d.perm; err == nil && added != 0 && c.System != "windows" {
 		var is fs.FileInfo
 		if is, err = c.to.Lstat(d.to()); err == nil {
-			err = c.to.Chmod(d.to(), is.Mode()&^added)
+			err = c.skipRefusal(c.to.Chmod(d.to(), is.Mode()&^added))
 		}
 	}
 	return err
@@ -351,8 +365,7 @@ func (c *copier) finishDir(d createdDir) error {
 func (c *copier) report(it item, err error) {
 	switch {
 	case err == nil, c.ctx.Err() != nil:
-	case platform.IsErrno(err, syscall.ENOSPC), platform.IsErrno(err, syscall.EDQUOT),
-		platform.IsErrno(err, syscall.EROFS):
+	case isTargetFull(err), platform.IsErrno(err, syscall.EROFS):
 		c.stop(fmt.Errorf("%s: %w", it.from, withoutPath(err)))
 	default:
 		c.reporting.Lock()
@@ -361,4 +374,8 @@ func (c *copier) report(it item, err error) {
 			c.LeaveOut(it.from, withoutPath(err))
 		}
 	}
+}
+
+func isTargetFull(err error) bool {
+	return platform.IsErrno(err, syscall.ENOSPC) || platform.IsErrno(err, syscall.EDQUOT)
 }

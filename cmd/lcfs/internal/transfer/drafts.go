@@ -1,6 +1,8 @@
 package transfer
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -10,7 +12,10 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
+
+	"lcfs/pkg/platform"
 )
 
 // A batch ends at the first of these limits.
@@ -20,6 +25,8 @@ const (
 	batchTime  = 2 * time.Second
 )
 
+var errNotResumable = errors.New("the old draft cannot be resumed")
+
 // commonRoot has the methods of os.Root that a copy uses on both sides.
 type commonRoot interface {
 	Lstat(path string) (fs.FileInfo, error)
@@ -28,6 +35,8 @@ type commonRoot interface {
 	Chmod(path string, mode fs.FileMode) error
 	Chtimes(path string, accessed, modified time.Time) error
 	Remove(path string) error
+	Rename(from, to string) error
+	WriteFile(path string, content []byte, perm fs.FileMode) error
 }
 
 // A target is the side that a copy writes. Its paths have slashes, and begin at the directory that
@@ -45,8 +54,13 @@ type target interface {
 	makeDir(it item, perm fs.FileMode) error
 	// createDraft uses perm unless the draft replaces a regular file.
 	createDraft(d draft, perm fs.FileMode) (draftFile, error)
+	// adoptDraft is createDraft for a draft that begins with the start of old. It fails if old has
+	// another owner or other permissions than a new draft. No other process writes to the result.
+	adoptDraft(d draft, perm fs.FileMode, old *oldDraft) (draftFile, error)
 	// sync makes all closed drafts durable.
 	sync() error
+	// checkRun fails if this run has lost its drafts, as after a long sleep.
+	checkRun() error
 	// rename gives a draft the access rights of the file that has its name now, and that name.
 	// It may return an overtakenError.
 	rename(draft) error
@@ -54,13 +68,16 @@ type target interface {
 	// listNames returns the names in a directory: all, or with most > 0 that many.
 	listNames(dir string, most int) []string
 	// isAbandoned reports whether the process behind a draft has ended.
-	isAbandoned(path string, run int64) bool
+	isAbandoned(*oldDraft) bool
 }
 
 // A draftFile is an open draft.
 type draftFile interface {
+	io.ReaderAt
 	io.WriterAt
 	io.Closer
+	Stat() (fs.FileInfo, error)
+	Sync() error
 	Truncate(size int64) error
 }
 
@@ -72,6 +89,8 @@ type draft struct {
 	isLink   bool
 	size     int64
 	modified time.Time // of the source; zero for a stream
+
+	checkpointPath string // "" without a checkpoint
 }
 
 func (d draft) replacesFile() bool { return d.old != nil && d.old.Mode().IsRegular() }
@@ -97,24 +116,6 @@ func (n draftNames) isOwn(name string) bool {
 	return strings.HasPrefix(name, n.command) && strings.HasPrefix(name, n.prefix())
 }
 
-// removeOldDrafts removes the drafts that killed runs of the same command have left in a directory.
-// A draft that stays only takes room, so errors do not count.
-func (c *copier) removeOldDrafts(dir *directory, most int) {
-	if c.Plan != nil {
-		return
-	}
-	for _, name := range c.to.listNames(dir.path, most) {
-		m := draftPattern.FindStringSubmatch(name)
-		if m == nil || m[1] != c.drafts.command || c.drafts.isOwn(name) || c.ctx.Err() != nil {
-			continue
-		}
-		run, err := strconv.ParseInt(m[2], 16, 63)
-		if at := path.Join(dir.path, name); err == nil && c.to.isAbandoned(at, run) {
-			_ = c.to.Remove(at)
-		}
-	}
-}
-
 // handOver gives a complete draft its name, at once or with the next batch.
 func (c *copier) handOver(d draft) {
 	if c.written != nil {
@@ -137,7 +138,7 @@ func (c *copier) publishBatches() {
 		}
 		for _, d := range batch {
 			if failed != nil {
-				_ = c.to.Remove(d.path) // otherwise the next copy does
+				c.giveUpDraft(d, failed)
 			} else {
 				c.publish(d)
 			}
@@ -162,11 +163,43 @@ func (c *copier) gatherBatch(first draft) []draft {
 }
 
 func (c *copier) publish(d draft) {
-	if renamed, err := c.renameDraft(d); !renamed {
-		_ = c.to.Remove(d.path) // otherwise the next copy does
-		c.report(d.item, err)
+	isDeclined, err := c.renameDraft(d)
+	switch {
+	case isDeclined && c.ctx.Err() == nil:
+		c.removeDraft(d)
+	case isDeclined || err != nil:
+		c.giveUpDraft(d, err)
+	default:
+		c.removeCheckpoint(d)
+		c.Counts.Copied.Add(1)
+		c.Counts.Bytes.Add(d.size)
+	}
+	c.report(d.item, err)
+}
+
+// giveUpDraft removes the draft of a failed copy, unless the next run may resume it.
+func (c *copier) giveUpDraft(d draft, why error) {
+	needsSpace := isTargetFull(why) || isTargetFull(context.Cause(c.ctx))
+	cannotSucceed := why == errChanged || why == errNotResumable || platform.IsErrno(why, syscall.EFBIG)
+	if d.checkpointPath == "" || needsSpace || cannotSucceed {
+		c.removeDraft(d)
 		return
 	}
-	c.Counts.Copied.Add(1)
-	c.Counts.Bytes.Add(d.size)
+	c.reporting.Lock()
+	defer c.reporting.Unlock()
+	if c.KeepDraft != nil {
+		c.KeepDraft(d.from, path.Join(c.place, d.path))
+	}
+}
+
+// removeDraft leaves the draft to the next copy after an error, and so does removeCheckpoint.
+func (c *copier) removeDraft(d draft) {
+	_ = c.to.Remove(d.path)
+	c.removeCheckpoint(d)
+}
+
+func (c *copier) removeCheckpoint(d draft) {
+	if d.checkpointPath != "" {
+		_ = c.to.Remove(d.checkpointPath)
+	}
 }

@@ -34,8 +34,32 @@ type Pattern struct {
 // repeatedSlashes leaves the first two slashes, which name a server on Windows.
 var repeatedSlashes = regexp.MustCompile(`([^/])/(\.?/)+`)
 
-// ParsePattern reads a pattern as the users of a system write it.
-func ParsePattern(text, system string) (Pattern, error) {
+// ParsePatterns reads a pattern as the users of a system write it. Spaces and a line end around it
+// may come from a list of patterns, or belong to a name, so the result then has both meanings.
+func ParsePatterns(text, system string) ([]Pattern, error) {
+	trimmed := strings.TrimSpace(strings.TrimPrefix(text, "\uFEFF"))
+	if strings.ContainsAny(trimmed, "\r\n") {
+		return nil, errors.New("it has several lines; give each one its own --exclude")
+	}
+	if trimmed != text && strings.Trim(trimmed, "*") == "" {
+		return nil, errors.New("without its spaces it has no name, or matches all; write a space as [ ]")
+	}
+	p, err := parsePattern(trimmed, system)
+	typed, other := parsePattern(text, system)
+	switch {
+	case err == nil && other == nil && p != typed:
+		return []Pattern{p, typed}, nil
+	case err != nil && other == nil: // a backslash quotes the last space
+		return []Pattern{typed}, nil
+	}
+	return []Pattern{p}, err
+}
+
+// gluedStars finds "**" beside other characters of a name. rsync and rclone let it cross
+// directories.
+var gluedStars = regexp.MustCompile(`[^/]\*\*|\*\*[^/]`)
+
+func parsePattern(text, system string) (Pattern, error) {
 	p := Pattern{anyCases: system == "windows"}
 	if system == "windows" {
 		text = strings.ReplaceAll(text, `\`, "/")
@@ -53,6 +77,10 @@ func ParsePattern(text, system string) (Pattern, error) {
 		return p, errors.New("it has more than 4096 bytes")
 	case !doublestar.ValidatePattern(p.text):
 		return p, errors.New("a bracket or a brace lacks its partner, or a backslash ends it")
+	case namedClass.MatchString(p.text):
+		return p, errNamedClass
+	case strings.Contains(p.text, "/") && gluedStars.MatchString(strings.TrimSpace(p.text)):
+		return p, errors.New("** must stand alone between slashes, as in build/**/*.o")
 	}
 	return p, nil
 }

@@ -1,10 +1,7 @@
 package transfer
 
 import (
-	"bytes"
-	"cmp"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -20,10 +17,7 @@ const (
 	coarsestStep = 2 * time.Second // on FAT
 )
 
-var (
-	errSpecial = errors.New("it is neither a file, a directory nor a link")
-	zeros      [pieceSize]byte
-)
+var errSpecial = errors.New("it is neither a file, a directory nor a link")
 
 // copyQueued is a worker.
 func (c *copier) copyQueued() {
@@ -35,7 +29,11 @@ func (c *copier) copyQueued() {
 		if buffer == nil {
 			buffer = make([]byte, pieceSize)
 		}
-		c.report(it, c.copyItem(it, buffer))
+		err := c.copyItem(it, buffer)
+		if err == nil && it.resumable != nil {
+			c.removeOldDraft(it.resumable)
+		}
+		c.report(it, err)
 	}
 }
 
@@ -135,59 +133,43 @@ func (c *copier) copyFile(it item, old fs.FileInfo, buffer []byte) error {
 	if before.IsDir() || before.Mode()&(fs.ModeDevice|fs.ModeNamedPipe) != 0 {
 		return errChanged
 	}
-	c.Counts.Begun.Add(before.Size())
+	w, err := c.openDraft(it, old, source, buffer)
+	if err != nil {
+		return err
+	}
+	c.Counts.Begun.Add(before.Size() - w.size)
+	if err = w.copyBytes(source, buffer); err == nil {
+		err = source.checkUnchanged(c.ctx, buffer)
+	}
+	return w.finish(err)
+}
+
+// openDraft resumes the item's old draft, or creates an empty one.
+func (c *copier) openDraft(it item, old fs.FileInfo, source *watchedFile, buffer []byte) (*draftWriter, error) {
+	if it.resumable != nil {
+		if w, err := c.resumeDraft(c.newDraft(it, old), source, buffer); err != errNotResumable {
+			return w, err
+		}
+		if err := source.rewind(); err != nil {
+			return nil, err
+		}
+		c.removeOldDraft(it.resumable) // the new one needs the space
+	}
 	d := c.newDraft(it, old)
-	d.modified = before.ModTime()
-	return c.writeDraft(d, before.Mode().Perm(), func(out draftFile) (size int64, err error) {
-		if size, err = c.copyBytes(out, source, buffer); err != nil {
-			return 0, err
-		}
-		return size, source.checkUnchanged(c.ctx, buffer)
-	})
+	out, err := c.to.createDraft(d, source.before.Mode().Perm())
+	if err != nil {
+		return nil, err
+	}
+	return c.newWriter(d, out, source), nil
 }
 
-// writeDraft creates a draft, lets fill write it, and hands it over. After an error, it is gone.
-func (c *copier) writeDraft(d draft, perm fs.FileMode, fill func(draftFile) (int64, error)) error {
-	out, err := c.to.createDraft(d, perm)
-	if err != nil {
+// skipRefusal drops the error of a disk that keeps no times or no permissions. The copy is complete
+// without them.
+func (c *copier) skipRefusal(err error) error {
+	isRefusal := errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported)
+	if !isRefusal {
 		return err
 	}
-	if d.size, err = fill(out); err != nil {
-		_ = out.Truncate(0) // Close need not send the rest
-	}
-	if err = cmp.Or(err, out.Close()); err == nil {
-		err = c.to.Chtimes(d.path, time.Time{}, d.modified)
-	}
-	if err != nil {
-		_ = c.to.Remove(d.path) // otherwise the next copy does
-		return err
-	}
-	c.handOver(d)
+	c.Counts.Undated.Add(1)
 	return nil
-}
-
-// copyBytes leaves a hole for each whole piece of zeros.
-func (c *copier) copyBytes(out draftFile, in io.Reader, buffer []byte) (size int64, err error) {
-	for written := int64(0); ; {
-		if err := c.ctx.Err(); err != nil {
-			return 0, err
-		}
-		n, end := in.Read(buffer)
-		if n > 0 && !bytes.Equal(buffer[:n], zeros[:]) {
-			if _, err := out.WriteAt(buffer[:n], size); err != nil {
-				return 0, err
-			}
-			written = size + int64(n)
-		}
-		size += int64(n)
-		c.Counts.Read.Add(int64(n))
-		switch { // an error that only wraps io.EOF is a broken connection
-		case end == io.EOF && written < size:
-			return size, out.Truncate(size)
-		case end == io.EOF:
-			return size, nil
-		case end != nil:
-			return 0, end
-		}
-	}
 }

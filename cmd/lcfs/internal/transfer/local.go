@@ -71,7 +71,6 @@ type localRoot interface {
 	Lchown(path string, uid, gid int) error
 	Mkdir(path string, perm fs.FileMode) error
 	OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error)
-	Rename(from, to string) error
 }
 
 // localTarget writes below one directory of this machine.
@@ -139,19 +138,79 @@ func (t *localTarget) createDraft(d draft, perm fs.FileMode) (draftFile, error) 
 	case d.replacesFile():
 		perm = 0o600
 	}
-	f, err := t.OpenFile(d.path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+	f, err := t.OpenFile(d.path, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 	if err != nil {
 		return nil, err
 	}
-	_ = platform.Lock(f, 0) // without locks, no get removes a draft
+	out := lockDraft(d, f)
 	if !d.replacesFile() {
-		return localDraft{f, platform.WriteBack}, nil
+		return out, nil
 	}
 	if err := t.copyAccess(d, d.old); err != nil {
 		_, _ = f.Close(), t.Remove(d.path) // otherwise the next get removes it
 		return nil, err
 	}
-	return localDraft{f, (*os.File).Sync}, nil
+	return out, nil
+}
+
+func lockDraft(d draft, f *os.File) localDraft {
+	_ = platform.Lock(f, 0) // without locks, no get removes or resumes a draft
+	if d.replacesFile() {
+		return localDraft{f, (*os.File).Sync}
+	}
+	return localDraft{f, platform.WriteBack}
+}
+
+// adoptDraft renames old. So only one get has it, and a get that has just closed it cannot publish
+// it.
+func (t *localTarget) adoptDraft(d draft, perm fs.FileMode, old *oldDraft) (_ draftFile, err error) {
+	if !t.isAbandoned(old) {
+		return nil, errNotResumable
+	}
+	empty, err := t.createDraft(d, perm)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			_ = t.Remove(d.path) // otherwise the next get removes it
+		}
+	}()
+	want, err := empty.Stat()
+	if err = cmp.Or(err, empty.Close()); err == nil {
+		err = platform.RetryWhileOpen(func() error { return t.Rename(old.path, d.path) })
+	}
+	if err != nil {
+		return nil, err
+	}
+	old.isListed = false
+	return t.reopenDraft(d, want)
+}
+
+// reopenDraft opens a draft for writing, if it has the owner and the permissions of want.
+func (t *localTarget) reopenDraft(d draft, want fs.FileInfo) (draftFile, error) {
+	is, err := t.Lstat(d.path)
+	if err != nil {
+		return nil, err
+	}
+	uid, gid := platform.OwnerOf(is)
+	if wantUID, wantGID := platform.OwnerOf(want); uid != wantUID || gid != wantGID || is.Mode() != want.Mode() {
+		return nil, errNotResumable
+	}
+	isReadOnly := is.Mode()&0o600 != 0o600
+	if isReadOnly {
+		_ = t.Chmod(d.path, is.Mode()|0o600) // otherwise the open fails
+	}
+	f, err := t.OpenFile(d.path, os.O_RDWR|platform.PlainOpen, 0)
+	if err != nil {
+		return nil, err
+	}
+	if isReadOnly {
+		if err := f.Chmod(is.Mode()); err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
+	}
+	return lockDraft(d, f), nil
 }
 
 // copyAccess gives a draft the group and the permissions of old, as far as this user and the disk
@@ -182,6 +241,8 @@ func (f localDraft) Close() error { return cmp.Or(f.flush(f.File), f.File.Close(
 func (t *localTarget) isReadable(item) bool { return true }
 
 func (t *localTarget) sync() error { return nil } // a localDraft does that
+
+func (t *localTarget) checkRun() error { return nil }
 
 func (t *localTarget) rename(d draft) error {
 	t.naming.Lock()
@@ -234,13 +295,13 @@ func (t *localTarget) listNames(dir string, most int) []string {
 
 // isAbandoned looks twice: a draft has no lock between its Close and its rename, and a link has
 // none at all.
-func (t *localTarget) isAbandoned(path string, _ int64) bool {
+func (t *localTarget) isAbandoned(old *oldDraft) bool {
 	const pause = 200 * time.Millisecond
-	if !t.isUnlocked(path) {
+	if !t.isUnlocked(old.path) {
 		return false
 	}
 	time.Sleep(pause)
-	return t.isUnlocked(path)
+	return t.isUnlocked(old.path)
 }
 
 func (t *localTarget) isUnlocked(path string) bool {

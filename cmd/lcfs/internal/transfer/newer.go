@@ -74,17 +74,16 @@ func (d draft) isOvertakenBy(now fs.FileInfo) bool {
 	return !isDecided && isNewer(now, d.modified)
 }
 
-// renameDraft reports whether it has given the draft its name.
-func (c *copier) renameDraft(d draft) (bool, error) {
+// renameDraft gives the draft its name, unless the caller declines to replace a newer file.
+func (c *copier) renameDraft(d draft) (isDeclined bool, _ error) {
 	err := c.to.rename(d)
 	overtaken, isOvertaken := errors.AsType[overtakenError](err)
 	if !isOvertaken {
-		return err == nil, err
-	}
-	if allowed, err := c.askToReplace(d.item, d.modified, overtaken.newer); !allowed {
 		return false, err
 	}
+	if allowed, err := c.askToReplace(d.item, d.modified, overtaken.newer); !allowed {
+		return true, err
+	}
 	d.modified = time.Time{} // the answer holds, also for a file that keeps changing
-	err = c.to.rename(d)
-	return err == nil, err
+	return false, c.to.rename(d)
 }

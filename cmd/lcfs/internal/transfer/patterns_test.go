@@ -9,7 +9,8 @@ import (
 
 func TestExclude(t *testing.T) {
 	run(t, func(r *rig) {
-		files := tree{"a.o": "", "out/a.o": "", "sub/out": "", "sub/x/b.o": "", "sub/x/c": "", "[1]": "", decomposed: ""}
+		files := tree{"a.o": "", "out/a.o": "", "sub/out": "", "sub/x/b.o": "", "sub/x/c": "", "[1]": "", decomposed: "",
+			"Icon\r": ""}
 		for name := range files {
 			r.write(r.root, tree{"top/d/" + name: ""})
 		}
@@ -17,25 +18,25 @@ func TestExclude(t *testing.T) {
 			"./out": "out/a.o", "d/out": "out/a.o", "top/d/out": "out/a.o", "x/*.o": "sub/x/b.o", "sub/*.o": "",
 			"sub/**/*.o": "sub/x/b.o", "top": "", "**/top/**": "", "[1]": "[1]", composed: decomposed, "OUT": "",
 			"/top/d/out": "out/a.o", "top/*/out": "out/a.o", "[1]*": "[1]", "/*/*/*.o": "sub/x/b.o",
-			`X\B.o`: "sub/x/b.o"} {
+			`X\B.o`: "sub/x/b.o", "out/\r": "out/a.o", "\uFEFF x/*.o\r\n": "sub/x/b.o", "Icon\r": "Icon\r"} {
 			system := "linux"
 			if strings.Contains(text, `\`) {
 				system = "windows"
 			}
-			p, err := ParsePattern(text, system)
+			p, err := ParsePatterns(text, system)
 			o, want := r.options(), maps.Clone(files)
-			o.Exclude = []Pattern{p}
+			o.Exclude = p
 			r.must(err, r.local.RemoveAll("d"), Get(bg, r.root, []string{"top/d/"}, r.dir+"/d", o))
-			for name := range strings.FieldsSeq(skipped) {
+			for name := range strings.SplitSeq(skipped, " ") {
 				delete(want, name)
 			}
 			if got := r.read(r.local, "d"); !maps.Equal(got, want) {
 				r.Errorf("%q leaves %q, want %q", text, got, want)
 			}
 		}
-		p, err := ParsePattern("./secret", "linux")
+		p, err := ParsePatterns("./secret", "linux")
 		o := r.options()
-		o.Exclude = []Pattern{p}
+		o.Exclude = p
 		r.write(r.root, tree{"secret": "", "open": ""})
 		r.must(err, Get(bg, r.root, []string{"secret", "open"}, r.dir+"/both", o))
 		r.want(r.local, "both", tree{"open": ""})
@@ -44,10 +45,10 @@ func TestExclude(t *testing.T) {
 
 func (r *rig) exclude(text string) Options {
 	r.Helper()
-	p, err := ParsePattern(text, "linux")
+	p, err := ParsePatterns(text, "linux")
 	r.must(err)
 	o := r.options()
-	o.Exclude = []Pattern{p}
+	o.Exclude = p
 	return o
 }
 
@@ -106,5 +107,29 @@ func TestWildcards(t *testing.T) {
 		if got, _ := ExpandWildcards(r.root, "[ab]*", "*?"); len(got) != 1 {
 			r.Errorf("plain brackets have matched %q", got)
 		}
+	})
+}
+
+func TestPatternsThatWouldMeanLess(t *testing.T) {
+	for _, text := range []string{"[[:digit:]]*", "x[^_[:alpha:]]", "[[=e=]]", "build/**.o", "* ", " ",
+		"a\nb", "a\r\nb\r\n"} {
+		if _, err := ParsePatterns(text, "linux"); err == nil {
+			t.Errorf("%q is a pattern", text)
+		}
+	}
+	for _, text := range []string{"**.o", "build/**\r", "\uFEFF**/a", "[:a]", `a\ `, "*[ ]"} {
+		if _, err := ParsePatterns(text, "linux"); err != nil {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+	run(t, func(r *rig) {
+		r.write(r.root, tree{"d/1/a.tmp": "", "e/**": ""})
+		for _, pattern := range []string{"d/**/*.tmp", "d/**", "*/**.tmp", "d/[[:digit:]]*"} {
+			if got, err := ExpandWildcards(r.root, pattern, "*?"); err == nil {
+				t.Errorf("%s matches %q", pattern, got)
+			}
+		}
+		_, err := ExpandWildcards(r.root, "e/**", "*?")
+		r.must(err)
 	})
 }

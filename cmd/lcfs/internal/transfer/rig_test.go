@@ -61,6 +61,8 @@ type side interface {
 	RemoveAll(string) error
 	Symlink(string, string) error
 	Chtimes(string, time.Time, time.Time) error
+	Chmod(string, iofs.FileMode) error
+	Rename(string, string) error
 	FS() iofs.FS
 }
 

@@ -18,7 +18,7 @@ import (
 )
 
 // Get copies sources from a volume to dest, a local path with slashes; see findPlace. A source that
-// is left out is no error. When ctx ends, Get removes its drafts, so root should outlive ctx.
+// is left out is no error. When ctx ends, Get gives up its drafts, so root should outlive ctx.
 func Get(ctx context.Context, root *fs.Root, sources []string, dest string, o Options) error {
 	from := volumeSource{root}
 	dir, items, err := findPlace(from, localSource{}, sources, dest)
@@ -65,7 +65,7 @@ func GetStream(root *fs.Root, path string, w io.Writer) error {
 
 // Put copies local sources, which have slashes, to dest in a volume; see findPlace. After a
 // success, the copies are durable. A source that is left out is no error. When ctx ends, Put
-// removes its drafts. calls bounds all waits for the servers, and should outlive ctx.
+// gives up its drafts. calls bounds all waits for the servers, and should outlive ctx.
 func Put(ctx, calls context.Context, v *fs.Volume, sources []string, dest string, o Options) error {
 	dir, items, err := findPlace(localSource{}, volumeSource{v.Root(calls)}, sources, dest)
 	if err != nil {
@@ -105,13 +105,16 @@ func PutStream(ctx, calls context.Context, v *fs.Volume, in io.Reader, dest stri
 	}
 	defer c.stop(nil)
 	it := item{from: "-", dir: &directory{path: "."}, name: name}
-	c.removeOldDrafts(it.dir, topSearch)
+	c.sweepDrafts(it.dir, topSearch)
+	d := c.newDraft(it, old)
+	out, err := c.to.createDraft(d, 0o666)
+	if err != nil {
+		return withoutPath(err)
+	}
 	c.written = make(chan draft, 1)
-	err = c.writeDraft(c.newDraft(it, old), 0o666, func(out draftFile) (int64, error) {
-		size, err := c.copyBytes(out, in, make([]byte, pieceSize))
-		// Ctrl-C also ends the program that writes the input, and its end may arrive first.
-		return size, cmp.Or(err, wait.Sleep(ctx, forSignal))
-	})
+	w := c.newWriter(d, out, nil)
+	// Ctrl-C also ends the program that writes the input, and its end may arrive first.
+	err = w.finish(cmp.Or(w.copyBytes(in, make([]byte, pieceSize)), wait.Sleep(ctx, forSignal)))
 	close(c.written)
 	c.publishBatches()
 	return cmp.Or(withoutPath(err), context.Cause(c.ctx), c.to.sync())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	iofs "io/fs"
 	"os"
+	"path"
 	"sync"
 
 	"lcfs/fs"
@@ -57,12 +58,13 @@ func (t *volumeTarget) lockOfRun(run int64) locks.Lock {
 	return locks.Lock{Ino: t.volume.RootIno(), Owner: locks.Owner{ID: uint64(run)}, Range: lcfs.Range{Off: run, Len: 1}}
 }
 
-func (t *volumeTarget) isAbandoned(_ string, run int64) bool {
-	if ended, known := t.ended.Load(run); known {
+// isAbandoned asks once for all small drafts of a run, which may be thousands.
+func (t *volumeTarget) isAbandoned(old *oldDraft) bool {
+	if ended, known := t.ended.Load(old.run); known && old.size == 0 {
 		return ended.(bool)
 	}
-	ended, _ := t.hasEnded(run)
-	t.ended.Store(run, ended)
+	ended, _ := t.hasEnded(old.run)
+	t.ended.Store(old.run, ended)
 	return ended
 }
 
@@ -151,7 +153,7 @@ func (t *volumeTarget) createDraft(d draft, perm iofs.FileMode) (draftFile, erro
 	}
 	var h *fs.Handle
 	err := t.changeDraft(func() (err error) {
-		h, err = t.OpenFile(d.path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+		h, err = t.OpenFile(d.path, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 		return err
 	})
 	if err != nil {
@@ -166,12 +168,52 @@ func (t *volumeTarget) createDraft(d draft, perm iofs.FileMode) (draftFile, erro
 	return h, nil
 }
 
+// adoptDraft shares the bytes of old with a new file. The run of old may wake up, and still has old
+// open.
+func (t *volumeTarget) adoptDraft(d draft, perm iofs.FileMode, old *oldDraft) (draftFile, error) {
+	if !t.isReadable(item{dir: d.dir, name: path.Base(old.path)}) {
+		return nil, errNotResumable
+	}
+	from, err := t.Open(old.path)
+	if err != nil {
+		return nil, err
+	}
+	defer from.Close()
+	out, err := t.createDraft(d, perm)
+	if err != nil {
+		return nil, err
+	}
+	err = errNotResumable
+	if hasSameAccess(from, out) {
+		err = fs.ShareStart(out.(*fs.Handle), from, old.size)
+	}
+	if err != nil {
+		_, _ = out.Close(), t.Remove(d.path) // otherwise the next put removes it
+		return nil, err
+	}
+	return out, nil
+}
+
+func hasSameAccess(old *fs.Handle, created draftFile) bool {
+	oldInfo, err := old.Stat()
+	newInfo, other := created.Stat()
+	if err != nil || other != nil {
+		return false
+	}
+	a, b := fs.AttrOf(oldInfo), fs.AttrOf(newInfo)
+	return a.Mode == b.Mode && a.UID == b.UID && a.GID == b.GID
+}
+
 // sync also fails if the run's session has ended. The masters may have gone back then, and have
 // forgotten bytes of the drafts that they had confirmed.
 func (t *volumeTarget) sync() error {
 	if err := t.volume.Sync(t.ctx); err != nil {
 		return err
 	}
+	return t.checkRun()
+}
+
+func (t *volumeTarget) checkRun() error {
 	ended, err := t.hasEnded(t.run)
 	if ended {
 		return errSessionEnded

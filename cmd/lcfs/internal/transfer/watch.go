@@ -3,11 +3,12 @@ package transfer
 import (
 	"context"
 	"errors"
-	"hash/maphash"
 	"io"
 	"io/fs"
 	"os"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"lcfs/pkg/platform"
 )
@@ -20,6 +21,7 @@ var errChanged = errors.New("it has changed while it was read")
 // A sourceFile is an open file on either side.
 type sourceFile interface {
 	fs.File
+	io.ReaderAt
 	io.Seeker
 }
 
@@ -28,13 +30,13 @@ type watchedFile struct {
 	file   sourceFile
 	before fs.FileInfo
 	ctime  int64 // at the start of the read
-	hash   maphash.Hash
+	hash   *xxhash.Digest
 
 	needsReread bool // a store through a mapping may change no time
 }
 
 func watchFile(f sourceFile) (w *watchedFile, err error) {
-	w = &watchedFile{file: f}
+	w = &watchedFile{file: f, hash: xxhash.New()}
 	w.before, w.ctime, err = w.readTimes()
 	if local, isLocal := f.(*os.File); isLocal && err == nil {
 		awaitNextTime(w.before.ModTime())
@@ -92,9 +94,14 @@ func (w *watchedFile) checkUnchanged(ctx context.Context, buffer []byte) error {
 	}
 }
 
-func (w *watchedFile) reread(ctx context.Context, buffer []byte) error {
+func (w *watchedFile) rewind() error {
 	w.hash.Reset()
 	_, err := w.file.Seek(0, io.SeekStart)
+	return err
+}
+
+func (w *watchedFile) reread(ctx context.Context, buffer []byte) error {
+	err := w.rewind()
 	for err == nil {
 		if err = ctx.Err(); err == nil {
 			_, err = w.Read(buffer)

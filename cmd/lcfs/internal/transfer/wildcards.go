@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	iofs "io/fs"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -12,10 +13,20 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"lcfs/fs"
+	"lcfs/pkg/lcfs"
 )
 
 // maxMatches is the most paths that one pattern may stand for.
 const maxMatches = 1_000_000
+
+// namedClass finds the classes that a shell knows inside brackets, such as [[:digit:]] and [[=e=]].
+var namedClass = regexp.MustCompile(`\[[^\]]*\[(:[a-z]+:|=.=|\..\.)\]`)
+
+var (
+	errNamedClass = errors.New("lcfs knows no classes such as [:digit:]")
+	errTwoStars   = lcfs.WithRemedy(errors.New("** does not search directories here"),
+		"write */ for each level; 'lcfs ls -R' lists a tree")
+)
 
 // IsMissing reports whether an error says that nothing has a path.
 func IsMissing(err error) bool {
@@ -25,7 +36,8 @@ func IsMissing(err error) bool {
 // ExpandWildcards returns the sorted paths of a volume that a pattern matches, as a shell does. So
 // only a dot matches the first dot of a name, and a pattern without a match stands for itself. A
 // name is a pattern only if it has one of the marks, and does not exist as it is written. Brackets
-// are plain if they are no mark or a name matches that way, and braces always.
+// are plain if they are no mark or a name matches that way, and braces always. "**" and named
+// classes are errors, as they would mean less than in a shell.
 func ExpandWildcards(root *fs.Root, pattern, marks string) ([]string, error) {
 	if !strings.ContainsAny(pattern, marks) {
 		return []string{pattern}, nil
@@ -63,6 +75,10 @@ func expandName(root *fs.Root, dir, part, marks string) (paths []string, err err
 		return nil, err
 	case !strings.ContainsAny(name, marks):
 		return nil, nil
+	case strings.Contains(name, "**"):
+		return nil, &iofs.PathError{Op: "match", Path: dir + name, Err: errTwoStars}
+	case namedClass.MatchString(name):
+		return nil, &iofs.PathError{Op: "match", Path: dir + name, Err: lcfs.WithRemedy(errNamedClass, "use ? or *")}
 	}
 	entries, err := readDir(root, cmp.Or(dir, "."), 0)
 	if IsMissing(err) {
